@@ -162,9 +162,9 @@ func (c *Config) check() error {
 	if c.Domain == "" {
 		c.Domain, _ = os.Hostname()
 	}
-	if strings.Contains(c.Domain, "$(") {
+	if strings.Contains(c.Domain, "$") {
 		return errs.New(errs.InvalidArgument, op, "the failure domain %q contains a variable that was not expanded", c.Domain).
-			WithHint("Kubernetes expands $(NAME) only if NAME is defined earlier in the container's env; define it there, or write its value")
+			WithHint("write the variable's value; Kubernetes expands only $(NAME), and only if NAME is defined earlier in the container's env")
 	}
 	if c.Drain <= 0 {
 		c.Drain = defaultDrain

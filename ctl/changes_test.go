@@ -230,7 +230,7 @@ func TestOKToStopPassesOnlyWhatTheCellCanSpare(t *testing.T) {
 		c.prints(0, "server ok-to-stop h2 --wait", "can stop now")
 		c.prints(0, "status", "any 2 servers; the metadata service can lose none of its servers")
 		c.prints(0, "rebalance pause", "are paused")
-		c.prints(0, "rebalance status", "zones and racks are paused")
+		c.prints(0, "rebalance status", "the automatic moves are paused")
 		c.prints(0, "rebalance resume -o json", `"paused": false`)
 	})
 }

@@ -234,7 +234,7 @@ func TestExplainNamesTheServerThatBlocksAcknowledgement(t *testing.T) {
 	check(t, c.Chunkds[0].Resume())
 	check(t, <-done)
 	eventually(t, "explain says that it no longer waits", 60*time.Second, func() bool {
-		return !strings.Contains(strake(t, c, 0, "explain", "volume", "v").Stdout, "acknowledgement has been blocked") &&
+		return !strings.Contains(strake(t, c, 0, "explain", "volume", "v").Stdout, "writes have been blocked") &&
 			!strings.Contains(strake(t, c, 0, "volume", "show", "v").Stdout, "blocked")
 	})
 }

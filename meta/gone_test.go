@@ -26,7 +26,7 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 		says          string
 		lacking       uint64
 	}{
-		{3, 1, "to start now: strake device replace", 0},
+		{3, 1, "to retire it permanently and start now: strake device replace", 0},
 		{2, 1, "add servers", 0},
 		{3, 2, "too many others are missing", 1},
 	} {

@@ -18,4 +18,5 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: strake-chunkd}
 subjects:
   # kustomize and Helm set the namespace. Without them, write the cell's namespace here.
+  # A second cell in the cluster needs a binding of another name, which only Helm gives it by itself.
   - {kind: ServiceAccount, name: strake-chunkd, namespace: default}

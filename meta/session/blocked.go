@@ -71,7 +71,7 @@ func (b *BlockedWriters) holds(id layout.VolumeID, w *Blocked, now time.Time) bo
 
 // Text says how long the writer has waited, for what, and why.
 func (w *Blocked) Text(view *state.View) string {
-	whom := "a segment to write to"
+	whom := "the lack of a segment to write to"
 	if srv, ok := view.Server(w.Server); ok {
 		whom = fmt.Sprintf("chunk server %d at %s", srv.ID, srv.DataAddress)
 	}

@@ -62,7 +62,7 @@ func (rp *Reporter) checkRefusals(view *state.View, c *conditions) {
 			srv, _ := view.Server(d.Server)
 			reported[srv.ID] = true
 			c.problem(kindServerUnreachable, "chunk server %d gets no new shards: the metadata leader cannot reach its control address %s: %s\n"+
-				"check its --advertise-control and the firewall", srv.ID, srv.ControlAddress, why)
+				"check its --advertise-control, DNS and the firewall", srv.ID, srv.ControlAddress, why)
 		default:
 			c.problem(kindDeviceRefusing, "device %d of server %d refuses new shards: %s\n"+
 				"check %s on that server: permissions, mount options, free inodes, quota, open-file limit", d.ID, d.Server, why, d.Path)

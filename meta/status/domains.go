@@ -57,11 +57,11 @@ func inTier(view *state.View, tier layout.Tier) string {
 	return " in " + tierName(view, tier)
 }
 
-// room returns how many shards of a segment a tier can hold, with at most m in each domain of a level.
-func (s *shape) room(l topology.Level, tier layout.Tier, m uint8) int {
+// room returns how many shards of a segment a tier can hold without some devices, with at most m in each domain of a level.
+func (s *shape) room(l topology.Level, tier layout.Tier, m uint8, without ...layout.DeviceID) int {
 	marks := make([]bool, len(s.devices))
 	for i, d := range s.devices {
-		marks[i] = d.Tier == tier && d.State != state.DeviceDraining
+		marks[i] = d.Tier == tier && d.State != state.DeviceDraining && !slices.Contains(without, d.ID)
 	}
 	return s.tree.Room(topology.Spacing{Apart: topology.Server, Capped: l, Most: int(m)}, marks)
 }
@@ -74,23 +74,38 @@ func (s *shape) shortage(l topology.Level, tier layout.Tier, g layout.Geometry) 
 	if room >= g.Shards() {
 		return ""
 	}
-	text := fmt.Sprintf("a %v may have only %d of a segment's %d shards, and the %s can then take only %d\n%s\nuse %s with at least %s each",
-		l, m, g.Shards(), l.Counted(len(s.tree.Domains[l])), room, s.smallestDomains(l), l.Counted((g.Shards()+m-1)/m), topology.Server.Counted(m))
+	text := fmt.Sprintf("a %v may have only %d of a segment's %d shards, and the %s can then take only %d\n%s\n%suse %s with at least %s each",
+		l, m, g.Shards(), l.Counted(len(s.tree.Domains[l])), room, s.smallestDomains(l), s.suspectName(l), l.Counted((g.Shards()+m-1)/m), topology.Server.Counted(m))
 	if room > m {
 		text += fmt.Sprintf(", or a geometry of --k %d --m %d", room-m, m)
 	}
 	return text
 }
 
-// smallestDomains lists the domains of a level that have the fewest servers, so that a mistyped name stands out.
-func (s *shape) smallestDomains(l topology.Level) string {
+// serversIn counts the servers in each domain of a level. A server counts if counts selects one of its devices.
+func (s *shape) serversIn(l topology.Level, counts func(*placement.Device) bool) map[string]int {
 	servers, seen := map[string]int{}, map[layout.ServerID]bool{}
 	for _, d := range s.devices {
-		if !seen[d.Server] {
+		if !seen[d.Server] && counts(&d) {
 			seen[d.Server] = true
 			servers[topology.Place{Server: d.Server, Path: d.Domain}.Domain(l).Path]++
 		}
 	}
+	return servers
+}
+
+// suspectName begins a hint if a domain has only one server and another has several, as after a typing mistake.
+func (s *shape) suspectName(l topology.Level) string {
+	sizes := slices.Collect(maps.Values(s.serversIn(l, func(*placement.Device) bool { return true })))
+	if slices.Min(sizes) > 1 || slices.Max(sizes) == 1 {
+		return ""
+	}
+	return fmt.Sprintf("check the --domain of the server that is alone in its %v; if it is right, ", l)
+}
+
+// smallestDomains lists the domains of a level that have the fewest servers in service, so that a mistyped name stands out.
+func (s *shape) smallestDomains(l topology.Level) string {
+	servers := s.serversIn(l, func(d *placement.Device) bool { return d.State != state.DeviceDraining })
 	paths := slices.SortedFunc(maps.Keys(servers), func(a, b string) int { return cmp.Or(servers[a]-servers[b], cmp.Compare(a, b)) })
 	var parts []string
 	for _, path := range paths[:min(len(paths), namedAtMost)] {

@@ -74,13 +74,22 @@ func (rp *Reporter) CheckDrainKeepsSurvival(view *state.View, ids []layout.Devic
 		for _, tier := range layout.Tiers {
 			for _, g := range geometriesAtStake(view, tier, ids) {
 				if sh.tree.Named(l) && sh.survives(l, tier, g, nil) && !sh.survives(l, tier, g, ids) {
-					return errs.New(errs.Conflict, "drain", "%v volumes%s would no longer survive the loss of one %v, because too few servers or too little space would be left in some %[3]vs",
-						g, inTier(view, tier), l).WithHint("first add a server to the same %v, or accept that with --yes", l)
+					return errs.New(errs.Conflict, "drain", "%v volumes%s would no longer survive the loss of one %v, because %s",
+						g, inTier(view, tier), l, sh.lack(l, tier, g, ids)).WithHint("first add a server to the same %v, or accept that with --yes", l)
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// lack says what a tier would lack, without some devices, to survive the loss of one domain of a level.
+func (s *shape) lack(l topology.Level, tier layout.Tier, g layout.Geometry, without []layout.DeviceID) string {
+	where := domainName(s.tree.Domains[l][s.tree.Of[l][s.index[without[0]]]])
+	if s.room(l, tier, g.M, without...) < g.Shards() {
+		return "too few servers would be left in " + where
+	}
+	return "too little space would be left in " + where
 }
 
 // geometriesAtStake returns the geometries of a tier's volumes, and those of their segments on some devices.

@@ -85,7 +85,7 @@ func (e *explanation) blocked(w session.Blocked) *pb.Blocked {
 	if srv, ok := e.view.Server(w.Server); ok {
 		out.Address = srv.DataAddress
 	}
-	e.addProblem("", "acknowledgement has been blocked %s", w.Text(e.view))
+	e.addProblem("", "writes have been blocked %s", w.Text(e.view))
 	return out
 }
 

@@ -25,18 +25,31 @@ func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 	} else if r.LostShards+r.Running == 0 {
 		r.HeldUpBy = rp.awaitedRewrite(view)
 	}
-	if text := rp.roomForWriters(); text != "" && r.Homeless > 0 {
+	if r.Homeless == 0 {
+		return r
+	}
+	if text := rp.rebuildObstacle(view); text != "" {
 		r.Waiting = append(r.Waiting, text)
 	}
 	return r
 }
 
-// roomForWriters says that the rebuild leaves room for the writers during an outage, or returns "".
-func (rp *Reporter) roomForWriters() (text string) {
+// rebuildObstacle says why no device can take some missing shards, and what helps. It returns "" if the devices
+// are simply full.
+func (rp *Reporter) rebuildObstacle(view *state.View) (text string) {
+	left := rp.without(view, nil)
+	for _, tier := range layout.Tiers {
+		for _, g := range geometries(view, tier) {
+			if g.Shards() > left.places {
+				needed := remainder{g.Shards(), left.devices}
+				return fmt.Sprintf("a %v segment needs %s, and only %d can take shards\nbring back what is down, or add servers or devices", g, needed.what(), left.places)
+			}
+		}
+	}
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		if p.LeavesRoom() {
 			text = "the rebuild leaves the remaining room to writes while several servers are down\n" +
-				"bring them back, or add servers; if they are gone for good, let the rebuild use that room: strake device replace ID --yes"
+				"bring them back, or add servers; only if they are gone for good, and writes may fail for lack of room, give that room to the rebuild: strake device replace ID --yes"
 		}
 	})
 	return text
@@ -95,7 +108,7 @@ func (rp *Reporter) nextStep(view *state.View, id layout.DeviceID, left time.Dur
 	if d, _ := view.Device(id); d.Wish == state.WishDrained {
 		return "its drain goes on from the other devices' shards"
 	}
-	return fmt.Sprintf("its shards will be rebuilt in %v; to start now: strake device replace %d --yes", left, id)
+	return fmt.Sprintf("its shards will be rebuilt in %v; to retire it permanently and start now: strake device replace %d --yes", left, id)
 }
 
 // heldUpBy names the open segments on draining or dead devices. The planner does not count them,

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/meta/wire"
 )
@@ -39,7 +40,7 @@ func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, narr
 
 // MayRemove refuses to remove devices without which a segment would be lost. Unless atRisk is set,
 // it also refuses if a segment would have no redundancy, if its shards would have nowhere to go, or if
-// the space is promised to volumes. Removing a device that is already down does not count as a further loss.
+// the space is promised to volumes. Removing a device that is already down counts as a further loss only as endsAWayBack says.
 func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bool) error {
 	const op = "remove devices"
 	lost := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -69,6 +70,10 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 	if len(unplaceable) > 0 {
 		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(view, unplaceable)).WithHint("%s", hint)
 	}
+	if rp.endsAWayBack(view, ids, left) {
+		return errs.New(errs.Conflict, op, "several servers are down, and the other %s cannot rebuild these shards; a replaced device cannot return with its server", left.what()).
+			WithHint("bring the servers back, or add servers first; if the drive is gone for good, confirm that with --at-risk")
+	}
 	if !slices.ContainsFunc(ids, func(id layout.DeviceID) bool { return rp.takesShards(view, id) }) {
 		return nil
 	}
@@ -76,6 +81,23 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 		return errs.New(errs.Conflict, op, "%v", err).WithHint("%s; or accept the risk with --at-risk", errs.HintOf(err))
 	}
 	return nil
+}
+
+// endsAWayBack reports whether some devices are away in an outage of several servers, and hold shards that no other
+// server could take. Such servers usually return together, so removing the devices would lose shards and gain nothing.
+func (rp *Reporter) endsAWayBack(view *state.View, ids []layout.DeviceID, left remainder) bool {
+	servers := map[layout.ServerID]bool{}
+	var away []layout.DeviceID
+	for d := range view.AllDevices() {
+		if !placement.Away(view, &d) || view.Empty(d.ID) {
+			continue
+		}
+		servers[d.Server] = true
+		if slices.Contains(ids, d.ID) {
+			away = append(away, d.ID)
+		}
+	}
+	return len(servers) > 1 && len(volumesOn(view, away, func(seg *state.Segment) bool { return seg.Geometry.Shards() > left.places })) > 0
 }
 
 // MayForget refuses to remove a server that is still needed. It extends the hint from View.MayForget with

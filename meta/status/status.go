@@ -83,7 +83,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindAtRisk, "%s%s", atRiskText(int(r.SegmentsAtRisk)), inVolumes(view, rp.damage(view).atRisk))
 	}
 	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
-		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; %s", layout.CountText(n, "segment", "segments"), cmp.Or(rp.roomForWriters(), "add servers or devices"))
+		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; %s", layout.CountText(n, "segment", "segments"), cmp.Or(rp.rebuildObstacle(view), "add servers or devices"))
 	}
 	for _, tier := range layout.Tiers {
 		rp.checkRoom(view, o, tier, geometries(view, tier), c)
@@ -244,6 +244,8 @@ func serverAdvice(view *state.View, srv *state.Server, loss bool) string {
 		return ""
 	case view.MayForget(srv) == nil:
 		return fmt.Sprintf(" and holds no shards\nstart it again, or remove it: strake server rm %d --yes", srv.ID)
+	case !slices.ContainsFunc(srv.Devices, func(id layout.DeviceID) bool { d, _ := view.Device(id); return d.Wish != state.WishRemoved }):
+		return ", and its devices were replaced\nstart it with new, empty drives, or follow the rebuild of its shards: strake rebuild status"
 	}
 	return "\nstart it again, or follow the rebuild of its shards: strake rebuild status"
 }
@@ -255,6 +257,8 @@ func deviceAdvice(view *state.View, d *state.Device, loss bool) string {
 		return ""
 	case view.Empty(d.ID):
 		return fmt.Sprintf(" and holds no shards\nretire it permanently: strake device replace %d --yes", d.ID)
+	case d.Wish == state.WishRemoved:
+		return ": it was replaced, and cannot return\nrestart its server with a new, empty drive in its place, or follow the rebuild of its shards: strake rebuild status"
 	case d.State == state.DeviceDown && d.Wish == state.WishNone:
 		return fmt.Sprintf("\ncheck the drive %s, and see when its shards will be rebuilt: strake rebuild status", d.Path)
 	}

@@ -64,6 +64,9 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 		while, hint = "while those servers are down", "stop fewer at once, "+hint
 	}
 	while += waitText(awaited)
+	if len(awaited) > 0 {
+		hint = "ask again, and if that server stays unready, see why with `strake status`; otherwise " + hint
+	}
 	if list := beyond(0); len(list) > 0 {
 		return errs.New(errs.Conflict, "", "%s would be unreadable %s", names(view, list), while).WithHint("%s", hint)
 	}

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/repair/reconcile"
 	"strake/proto/pb"
 )
 
@@ -75,8 +76,10 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 		running = fmt.Sprintf("%s, %s/s", layout.CountText(r.Tasks, "move", "moves"), layout.SizeText(r.BytesPerSecond))
 	}
 	switch {
-	case r.LeftBytes > 0 && !r.Running:
+	case r.LeftBytes > 0 && !r.Running && (r.RackMovesPaused || r.SpreadPermille <= reconcile.BalanceStart):
 		eta = "not running:  strake rebalance start"
+	case r.LeftBytes > 0 && !r.Running:
+		eta = "a rebalance starts by itself within a minute; if the spread stays, the failure domains allow no further move"
 	case r.LeftBytes > 0 && r.ETASeconds == 0:
 		eta = "not known yet"
 	case r.LeftBytes > 0:

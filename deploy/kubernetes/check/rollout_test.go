@@ -54,6 +54,15 @@ func TestARolloutPassesDeadNodesOnlyWhereThatIsSafe(t *testing.T) {
 	}
 }
 
+func TestARolloutAsksTheCellWhetherItKnowsAServerByItsPodOrByItsNode(t *testing.T) {
+	for _, unknown := range []string{"n", "strake-chunkd-"} {
+		out, deleted, exit := rollout(t, "strake-chunkd", "UNKNOWN="+unknown, `REFUSAL="ok": false`)
+		if exit != 1 || deleted != "" {
+			t.Errorf("without names that begin with %s: exit %d after deleting %q\n%s", unknown, exit, deleted, out)
+		}
+	}
+}
+
 func TestARolloutOutlastsDNSCachesBeforeEachCheck(t *testing.T) {
 	for _, workload := range []string{"strake-meta", "strake-chunkd"} {
 		for setting, seconds := range map[string]string{"DNS_TTL=": "30", "DNS_TTL=90": "90"} {

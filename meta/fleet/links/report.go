@@ -64,14 +64,14 @@ func name(view *state.View, n verdict.Node) string {
 func describe(view *state.View, n verdict.Node, f verdict.Fault) Problem {
 	srv, isChunk := view.Server(n.Server)
 	var why string
-	hint := "check the firewall, and the MTU and the error counters of its interface and its switch port"
+	hint := "check DNS and the firewall, and the MTU and the error counters of its interface and its switch port"
 	switch f.Symptom {
 	case verdict.NoControl:
 		why = fmt.Sprintf("%d chunk servers cannot reach its control address %s", f.Witnesses, srv.ControlAddress)
-		hint = "check the firewall, its --advertise-control, and whether its link loses packets"
+		hint = "check DNS, the firewall, its --advertise-control, and whether its link loses packets"
 	case verdict.NoData:
 		why = fmt.Sprintf("%d chunk servers cannot reach its data address", f.Witnesses)
-		hint = "check the firewall, its --advertise, and whether its link loses packets"
+		hint = "check DNS, the firewall, its --advertise, and whether its link loses packets"
 	case verdict.NoAnswer:
 		why = fmt.Sprintf("%d chunk servers cannot reach it", f.Witnesses)
 	case verdict.NoLargePackets:

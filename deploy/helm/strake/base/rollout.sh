@@ -59,15 +59,24 @@ settled() {
 		[ "$(echo "$status" | grep -c '"reachable": false')" -le "$dead_meta" ]
 }
 
+# ok_to_stop NAME FLAGS... asks the cell whether it can do without a chunk server, and keeps the answer in verdict.
+ok_to_stop() {
+	server=$1
+	shift
+	verdict=$(kubectl "$@" exec "$(pods live meta "$@" | head -n 1)" -- /strake server ok-to-stop "$server" --at-risk -o json 2>&1)
+}
+
+is_unknown() { echo "$verdict" | grep -q 'no chunk server is on a host'; }
+
 # may_stop is settled, once the cell has found that it can do without the pod's chunk server. The others count only
 # if they have been reached, and have reported their missing shards.
 # settled demands full redundancy, so --at-risk lets only volumes with one parity shard pass.
+# The cell knows the server by its node if its domain names that, and otherwise by its pod.
 # A release before 0.6.0 has no such check, and a server that has never joined needs none.
 may_stop() {
 	if [ "$name" = strake-chunkd ] && [ -n "$node" ]; then
-		asked=$(pods live meta "$@" | head -n 1)
-		verdict=$(kubectl "$@" exec "$asked" -- /strake server ok-to-stop "$node" --at-risk -o json 2>&1) ||
-			echo "$verdict" | grep -qE 'unknown (command|flag)|"kind": *"version"|no chunk server is on a host' ||
+		ok_to_stop "$node" "$@" || { is_unknown && ok_to_stop "$pod" "$@"; } || is_unknown ||
+			echo "$verdict" | grep -qE 'unknown (command|flag)|"kind": *"version"' ||
 			{ echo "$verdict"; return 1; }
 	fi
 	settled "$@"
