@@ -33,7 +33,7 @@ func newAgedBench(b *testing.B) *agedBench {
 			if strings.HasPrefix(server, "meta") {
 				role = identity.Meta
 			}
-			return "", []string{"STRAKE_CREDENTIALS=" + ca.Dir(role, server)}
+			return binary(b), []string{"STRAKE_CREDENTIALS=" + ca.Dir(role, server)}
 		},
 	})}
 	a.cell = a.dial()
