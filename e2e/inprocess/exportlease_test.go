@@ -92,6 +92,7 @@ func TestAnExportThatWritesKeepsReadingWithoutMetadataServers(t *testing.T) {
 		cell := c.Dial()
 		create(t, cell, "v", mib, 1, 1)
 		d := exported(t, cell, export.Options{IOTimeout: 5 * time.Second})
+		defer d.Close(t.Context()) // which must end the confirmation that the last read has started
 		diskWrite(t, d, want, 0, true)
 		if err := c.Metas[0].Stop(); err != nil {
 			t.Fatal(err)

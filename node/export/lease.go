@@ -27,6 +27,9 @@ type leaseConfirmation struct {
 	origin   time.Time
 	at       atomic.Int64  // a time.Duration since origin
 	renewing chan struct{} // a semaphore, held while a read queries the metadata service
+
+	background context.Context // of the queries that no read waits for
+	stop       func()          // ends background
 }
 
 func (p *leaseConfirmation) age() time.Duration {
@@ -52,7 +55,7 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	case age < leaseWindow:
 		select {
 		case v.confirmation.renewing <- struct{}{}:
-			go v.renewConfirmation(context.WithoutCancel(ctx), h) // if it fails, leaseWindow runs out
+			go v.renewConfirmation(v.confirmation.background, h) // if it fails, leaseWindow runs out
 		default:
 		}
 		return nil

@@ -78,6 +78,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
 	v.full.retrySlot = make(chan struct{}, 1)
 	v.confirmation.origin, v.confirmation.renewing = start, make(chan struct{}, 1)
+	v.confirmation.background, v.confirmation.stop = context.WithCancel(context.WithoutCancel(ctx))
 	if cell.Job() != "" {
 		v.stalls = call.NewStallMeter(cell.ReportStall)
 	}
@@ -205,6 +206,7 @@ func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Ext
 // returns the reason.
 func (v *Volume) Close(ctx context.Context) error {
 	defer v.stalls.Flush()
+	defer v.confirmation.stop()
 	var err error
 	if v.opts.Reconnect {
 		err = v.Flush(ctx) // reopens the volume if the session expired while it was idle
