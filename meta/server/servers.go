@@ -66,7 +66,8 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	}
 	reply := &pb.ChangeDevicesReply{}
 	if r.GetNarrow() && r.GetChange() == pb.ChangeDevicesRequest_DRAIN {
-		if reply.Narrowed, err = s.narrow(ctx, view, r, ids); err != nil {
+		reply.Narrowed, err = s.narrow(ctx, view, r, ids)
+		if err != nil {
 			return nil, err
 		}
 		view = s.store.View()

@@ -49,7 +49,8 @@ func (a *app) chunkdServe() *cobra.Command {
 			if err := limitCapacity(&cfg, capacity); err != nil {
 				return cli.Usage(err)
 			}
-			if cfg.Domain, err = node.domain(cmd.Context(), cfg.Domain, cfg.Logger); err != nil {
+			cfg.Domain, err = node.domain(cmd.Context(), cfg.Domain, cfg.Logger)
+			if err != nil {
 				return err
 			}
 			for _, id := range stale {
