@@ -24,9 +24,9 @@ keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 packages=(python3-torch python3-torchvision python3-safetensors python3-fsspec python3-numpy
   python3-pytest mypy flake8 python3-pip python3-venv git dash bash coreutils libc-bin
   python3-filelock python3-h5py python3-lmdb rsync tar)
-# Debian 13 does not have these. The test of the first is skipped there, and the others are for `make test-programs`.
+# Debian 13 does not have these. The tests of the first two are skipped there, and the others are for `make test-programs`.
 [[ $suite == trixie ]] ||
-  packages+=(python3-huggingface-hub python3-transformers python3-accelerate llama.cpp-tools python3-gguf)
+  packages+=(python3-huggingface-hub python3-pyarrow python3-transformers python3-accelerate llama.cpp-tools python3-gguf)
 
 log() { echo "python root: $*" >&2; }
 fail() { log "$*"; exit 1; }
