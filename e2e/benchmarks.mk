@@ -23,7 +23,7 @@ bench-aged: ## reads of a volume after random writes, as shares of a fresh volum
 bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
 
-bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, and indexing, cold with TLS: [CASES="tar lines scale import"]
+bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, indexing, and mixtures, cold with TLS: [CASES="tar lines scale import mixture"]
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_samples.py \
 	  $(if $(CASES),--cases $(CASES))
 

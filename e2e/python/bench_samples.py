@@ -37,6 +37,7 @@ FORK = multiprocessing.get_context("fork")
 SHARD_SAMPLES = 1000
 LINE_BYTES = 2000  # on average
 SHORT_FILES = 1000
+MIXED_SAMPLES = 10**10
 
 Figures = dict[str, float]
 
@@ -237,8 +238,57 @@ def bench_scale(work: Path, options: argparse.Namespace) -> dict[str, Any]:
     }
 
 
+def mixed_indices(ranks: int) -> Figures:
+    """Time the last rank of a run that resumes half way with other weights, from making its sampler."""
+    def sampler(seed: int, ranks: int) -> strake.torch.MixtureSampler:
+        mix = strake.torch.Mixture({f"source {n}": range(MIXED_SAMPLES // 5050 * n) for n in range(1, 101)})
+        weights = dict(zip(mix.sources, iter(random.Random(seed).random, None)))
+        return strake.torch.MixtureSampler(mix, weights, MIXED_SAMPLES, num_replicas=ranks, rank=ranks - 1)
+
+    earlier = sampler(0, MIXED_SAMPLES // 2)
+    next(iter(earlier))  # one turn of that many ranks is half of the run
+    state, began = earlier.state_dict(), time.perf_counter()
+    resumed = sampler(1, ranks)
+    resumed.load_state_dict(state)
+    indices = iter(resumed)
+    next(indices)
+    first = time.perf_counter()
+    count = sum(1 for _ in itertools.islice(indices, 1_000_000))
+    return {"first_index_s": first - began, "indices_per_s": count / (time.perf_counter() - first)}
+
+
+def sampled_lines(weights: dict[str, float] | None, samples: int, workers: int) -> Figures:
+    """Time a loader over a mixture of datasets, or without weights over the one that has all their lines."""
+    data: Any
+    if weights:
+        data = strake.torch.Mixture({name: strake.torch.Samples(f"{name}@v1") for name in weights})
+        sampler: Any = strake.torch.MixtureSampler(data, weights, samples)
+    else:
+        data = strake.torch.Samples("all@v1")
+        sampler = strake.torch.DistributedSampler(data, order="computed")
+    loader = DataLoader(data, BATCH, sampler=sampler, num_workers=workers, multiprocessing_context=FORK)
+    return timed(len(sampler), lambda: sum(map(total_length, loader)))
+
+
+def bench_mixture(work: Path, options: argparse.Namespace) -> dict[str, Any]:
+    """Measure the sampler alone with 100 sources, and then a loader over three against one over the same lines."""
+    results = compare({f"{n} ranks": functools.partial(mixed_indices, n) for n in (1, 8, 1024, 16384)}, options.rounds)
+    weights = {"web": 0.6, "code": 0.3, "books": 0.1}
+    for name, weight in weights.items():
+        write_lines(work / f"{name}.jsonl", round(options.lines * weight))
+        store(f"{name}@v1", work / f"{name}.jsonl", "--index")
+    lines = store("all@v1", work, "--index")["samples"]
+    results |= compare({
+        "one source": functools.partial(sampled_lines, None, lines, options.workers),
+        "three sources": functools.partial(sampled_lines, weights, lines, options.workers),
+    }, options.rounds)
+    return {**results, "ratio to one source": ratio(results, "three sources", "one source", "samples_per_s")}
+
+
 def main() -> None:
-    cases = {"tar": bench_tar, "lines": bench_lines, "scale": bench_scale, "import": bench_import}
+    cases = {
+        "tar": bench_tar, "lines": bench_lines, "scale": bench_scale, "import": bench_import, "mixture": bench_mixture,
+    }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--cases", nargs="+", choices=cases, default=list(cases))
     parser.add_argument("--images", type=positive, default=12_000, help="samples of 110 KB")

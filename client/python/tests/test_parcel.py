@@ -10,8 +10,9 @@ import pytest
 import torch
 from torch.utils.data import DataLoader, Subset
 
+import strake
 from conftest import import_files
-from strake.torch import Dataset, Samples, ShardDataset
+from strake.torch import Dataset, Mixture, Samples, ShardDataset
 
 # The later files are much larger, so that a worker outgrows its slots.
 CONTENTS = {f"{i % 2}/{i:02}.bin": random.Random(i).randbytes(40_000 + 200 * i * i) for i in range(48)}
@@ -58,7 +59,9 @@ def as_array(data):
     return numpy.frombuffer(data, dtype=numpy.uint8).copy()
 
 
-@pytest.mark.parametrize("kind", ["bytes", "labels", "groups", "arrays", "subset", "unbatched", "samples", "shards"])
+@pytest.mark.parametrize("kind", [
+    "bytes", "labels", "groups", "arrays", "subset", "unbatched", "samples", "shards", "mixture", "plain mixture",
+])
 def test_a_batch_is_the_same_and_bypasses_the_pipe(files, shards, kind):
     dataset, options = {
         "bytes": lambda: (Dataset(files), {}),
@@ -69,6 +72,8 @@ def test_a_batch_is_the_same_and_bypasses_the_pipe(files, shards, kind):
         "unbatched": lambda: (Dataset(files), {"batch_size": None}),
         "samples": lambda: (Samples(shards), {}),
         "shards": lambda: (ShardDataset(shards), {}),
+        "mixture": lambda: (Mixture({name: Dataset(f"{files}/{name}") for name in "01"}), {}),
+        "plain mixture": lambda: (Mixture({"all": strake.Dataset(files)}), {}),
     }[kind]()
     options = {"batch_size": 4, **options}
     want = plain(list(DataLoader(dataset, **options)))

@@ -62,6 +62,8 @@ class Prepared:
         self.has_batch_size = bool(batch_size)
         step = batch_size if getattr(picker, "split_batches", False) else batch_size * self.spread
         self.skipped_samples: int = self.skipped_batches * step
+        drops = any(getattr(layer, "drop_last", False) for layer in layers[1:])
+        self.smallest_step: int = step * self._batches_per_step if drops and step else 1  # in samples of all ranks
         self._samplers = [getattr(layer, "sampler", None) for layer in layers[1:]]
 
     @property

@@ -51,6 +51,7 @@ class Progress:
         self.exhausted = False
         self.fetching = False  # the loader is asking for a batch after its first
         self.has_loader = False
+        self.smallest_step = 1  # delivered() may exceed a multiple of this by indices that drop_last has left out
         self._thread = threading.get_ident()
         self._in_order = True  # the batches so far hold the first indices
         self._even = True  # the batches of all ranks have the same sizes
@@ -189,7 +190,7 @@ class PreparedProgress(Progress):
 
     def __init__(self, indices: Indices, iterator: _BaseDataLoaderIter, prepared: Prepared) -> None:
         super().__init__(indices, prepared.ranks, iterator)
-        self._prepared = prepared
+        self._prepared, self.smallest_step = prepared, prepared.smallest_step
 
     def delivered_batches(self) -> int:
         return self._prepared.passed_on(super().delivered_batches())

@@ -1,17 +1,19 @@
-"""PyTorch datasets, a resumable sampler and distributed checkpoints."""
+"""PyTorch datasets, resumable samplers and distributed checkpoints."""
 
 from typing import TYPE_CHECKING
 
 from .._frameworks import dcp as _dcp
 from ._batched import ConcatDataset
 from ._data import Dataset, report_stalls
+from ._mixture import Mixture
+from ._mixture_sampler import MixtureSampler
 from ._records import RecordDataset
 from ._sampler import DistributedSampler
 from ._samples import Samples
 from ._shards import ShardDataset
 
 __all__ = ["CheckpointReader", "CheckpointWriter", "Dataset", "DistributedSampler", "report_stalls"]
-__all__ += ["ConcatDataset", "RecordDataset", "Samples", "ShardDataset", "load_checkpoint"]
+__all__ += ["ConcatDataset", "Mixture", "MixtureSampler", "RecordDataset", "Samples", "ShardDataset", "load_checkpoint"]
 
 _dcp.register()
 

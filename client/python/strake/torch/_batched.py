@@ -120,7 +120,7 @@ class ConcatDataset(torch.utils.data.ConcatDataset[Any]):
     @property
     def _strake_cell(self) -> object:
         """The cell that report_stalls reports to."""
-        return getattr(self.datasets[0], "_strake_cell", None)
+        return next((cell for part in self.datasets if (cell := getattr(part, "_strake_cell", None))), None)
 
     @_NotForwarded
     def __getitems__(self, indices: Sequence[int]) -> list[Any]:
@@ -148,11 +148,15 @@ def _locate(total: torch.utils.data.ConcatDataset[Any], index: int) -> tuple[Any
     return _locate(dataset, index) if type(dataset) in _PLAIN_SUMS else (dataset, index)
 
 
-def _get_items(dataset: torch.utils.data.Dataset[Any], indices: Sequence[int]) -> list[Any]:
+def _get_items(dataset: Any, indices: Sequence[int]) -> list[Any]:
     """Return a dataset's items. The __getitems__ of another package's class need not return a list of them."""
     if isinstance(dataset, (BatchedDataset, ConcatDataset)):
         return list(dataset.__getitems__(indices))
+    if isinstance(dataset, PLAIN_DATASETS) and type(dataset).__getitem__ in _PLAIN_GETTERS:
+        _parcel.use_in_worker()
+        return dataset.read_batch(indices)
     return [dataset[index] for index in indices]
 
 
 _PLAIN_SUMS = ConcatDataset, torch.utils.data.ConcatDataset
+_PLAIN_GETTERS = [cls.__getitem__ for cls in PLAIN_DATASETS]  # a subclass may have its own

@@ -22,10 +22,10 @@ from .._frameworks.progress import PreparedProgress, Progress, calling_loader
 from .._handle import integer
 from . import _fingerprint
 from ._counter import EpochCounter
-from ._order import ORDERS, Indices
+from ._order import ORDERS, Indices, indices_of_epoch
 from ._unseen import UnseenPass
 
-_UNKNOWN = -1  # the position in a state that cannot say where the pass was
+UNKNOWN = -1  # the position in a state that cannot say where the pass was
 
 
 class DistributedSampler(torch.utils.data.DistributedSampler[int]):
@@ -124,7 +124,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         self._epoch_counter = self._epoch_counter.after_set_epoch(epoch)
         if self._epoch_counter.epoch != self.epoch:
             self.epoch = self._epoch_counter.epoch
-            self._reset(0, resuming=False)
+            self._reset(self._first_position(self.epoch), resuming=False)
         prepared = calling_prepared()  # This may be the only call that a bypassed sampler gets.
         self._bypassed_by = prepared if prepared and not prepared.reads else None
         if prepared and prepared.ranks > 1:
@@ -134,8 +134,10 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
         self._join_group()
         over = self._pass and self._pass.exhausted and not self._pass.running and not self._pass.abandoned
+        start = self._first_position(self.epoch) if over else self._start
         # Lightning has its own count of the batches before the checkpoint, and reuses the first length for all epochs.
-        start = 0 if over or self._start and called_by_lightning() else self._start
+        if start and called_by_lightning():
+            start = 0
         prepared = calling_prepared(self.num_replicas)
         if self._is_skipped(start, prepared):
             start = 0
@@ -176,14 +178,14 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         # A DataLoader makes iterators that it never uses, so a pass begins only with its first index.
         loader, last = calling_loader(), self._pass
         if loader is None and last and last.running and not last.finished:  # such as a wrapper's __len__
-            yield from self._share_of_order(seed, epoch, 0)
+            yield from self._share_of_order(seed, epoch, self._first_position(epoch))
             return
         if is_stateful(loader) and self.epoch == self._epoch_counter.epoch:
             # Unlike PyTorch's loader, a stateful one calls __iter__ long before it asks for an
             # index.
             seed, epoch = self.seed, self.epoch
         prepared = calling_prepared()
-        start = self._resumed_position(loader, prepared) if self._order in (None, (seed, epoch)) else 0
+        start = self._starting_position(seed, epoch, loader, prepared)
         if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():
             # After a finished epoch, Lightning starts the workers first and calls set_epoch later.
             self.epoch, epoch, start = self.epoch + 1, epoch + 1, 0
@@ -213,15 +215,24 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
                 )
             progress.drawn += 1
             yield index
-        progress.exhaust(self._size)
+        progress.exhaust(self._dataset_length())
 
-    def _resumed_position(self, loader: Any, prepared: Prepared | None) -> int:
+    def _dataset_length(self) -> int:
+        return self._size
+
+    def _first_position(self, epoch: int) -> int:
+        """Return where a pass begins that does not resume."""
+        return 0
+
+    def _starting_position(self, seed: int, epoch: int, loader: Any, prepared: Prepared | None) -> int:
         """Return where a pass begins. A loaded position applies until a pass from there has reached the end."""
         last = self._pass
+        if self._order not in (None, (seed, epoch)):
+            return self._first_position(epoch)
         if not self._resuming and not (last and (last.unused_by(loader) or last.abandoned)):
-            return 0
+            return self._first_position(epoch)
         if self._finished_for is not None and self._finished_for() is not loader:
-            return 0
+            return self._first_position(epoch)
         if replayed_batches(loader) or self._is_skipped(self._start, prepared):
             return 0
         if self._start and prepared and prepared.skipped_batches:
@@ -237,7 +248,10 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         else:
             first = start + self.rank
             positions = range(first, first + self.num_replicas * self._pass_length(start), self.num_replicas)
-        return Indices(positions, self._size, self._order_kind if self.shuffle else None, seed, epoch)
+        return self._indices_at(positions, seed, epoch)
+
+    def _indices_at(self, positions: range, seed: int, epoch: int) -> Indices:
+        return indices_of_epoch(positions, self._size, self._order_kind if self.shuffle else None, seed, epoch)
 
     def _delivered(self) -> int:
         return self._pass.delivered() if self._pass else self._yielded
@@ -260,19 +274,20 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             # Such a loader saves the state after each fetch, and keeps the state of the last delivered batch.
             state = self._state_of_pass(self._drawn())
             if self._pass and self._pass.unordered and _is_within_epoch(state):
-                state["position"] = _UNKNOWN  # It asks for the state even if the program never saves it.
+                state["position"] = UNKNOWN  # It asks for the state even if the program never saves it.
         else:
             state = self._delivered_state(consumed)
-        return self._fingerprint_of_pass().mark(state, _is_within_epoch(state))
+        return self._describe_data(state)
 
-    def _fingerprint_of_pass(self) -> _fingerprint.Fingerprint:
+    def _describe_data(self, state: dict[str, int]) -> dict[str, Any]:
+        """Add to a state what its position refers to."""
         self._marks = self._marks or _fingerprint.of(self.dataset, self._order_kind, self.shuffle)
-        return self._marks
+        return self._marks.mark(state, _is_within_epoch(state))
 
     def _delivered_state(self, consumed: int | None) -> dict[str, int]:
         if self._bypassed_by or self._is_lost:
             ended = self._bypassed_by and self._bypassed_by.ended
-            return {**self._state(0), "position": self._size if ended else _UNKNOWN}
+            return {**self._state(0), "position": self._size if ended else UNKNOWN}
         if self._unseen.exists:
             return self._unseen_state(consumed)
         if self._pass and self._pass.within:
@@ -318,10 +333,13 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def _state_of_pass(self, consumed: int) -> dict[str, int]:
         seed, epoch = self._order or (self.seed, self.epoch)
-        position = min(self._start + consumed * (1 if self._undivided else self.num_replicas), self._size)
+        position = min(self._position_after(consumed), self._size)
         if consumed and self._pass and self._pass.ends_after(consumed):
             position = self._size  # what drop_last leaves out does not belong to the epoch
         return {"size": self._size, "seed": seed, "epoch": epoch, "position": position}
+
+    def _position_after(self, consumed: int) -> int:
+        return self._start + consumed * (1 if self._undivided else self.num_replicas)
 
     def _consumed(self, given: int | None) -> int:
         delivered, drawn = self._delivered(), self._drawn()
@@ -349,7 +367,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             self._check_state(state)
         else:
             position = self._size if position > 0 else 0
+        self._resume(seed, epoch, position, is_lost=state["position"] == UNKNOWN)
 
+    def _resume(self, seed: int, epoch: int, position: int, is_lost: bool) -> None:
         # A stateful loader loads the state only when a pass begins, which is after the program's set_epoch.
         loader = calling_loader()
         finished_in_loader = is_stateful(loader) and position == self._size
@@ -362,7 +382,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         self.seed, self.epoch = self._order = seed, epoch
         self._unseen.reset(epoch, position)
         self._epoch_counter, self._bypassed_by = EpochCounter(self.epoch, chosen=True), None
-        self._is_lost = state["position"] == _UNKNOWN
+        self._is_lost = is_lost
 
     def _check_state(self, state: Mapping[str, Any]) -> None:
         if state["size"] != self._size:

@@ -17,7 +17,7 @@ from torch.utils.data import BatchSampler, ChainDataset, ConcatDataset, DataLoad
 from transformers import Trainer, TrainingArguments
 
 import strake.torch
-from strake.torch import DistributedSampler, report_stalls
+from strake.torch import DistributedSampler, Mixture, MixtureSampler, report_stalls
 
 RANKS = 2
 SAMPLES = 48
@@ -110,6 +110,7 @@ SOURCES = {  # Each returns a dataset and its sampler.
     "sampled records": lambda: sampled(records(), **own_rank()),
     "sampled for one rank": lambda: sampled(files(), num_replicas=1, rank=0),
     "sampled for three ranks": lambda: sampled(files(), num_replicas=3, rank=0),
+    "mixture": lambda: mixed({"0": 2, "1": 1}, SAMPLES),
     "sampled by torch": lambda: sampled_by_torch(files()),
     "sampled by torch, wrapped": lambda: sampled_by_torch(ConcatDataset([records()])),
     "sampled by torch for one rank": lambda: sampled_by_torch(files(), num_replicas=1, rank=0),
@@ -299,6 +300,23 @@ def with_states(source, mode, state, skip=0, **options):
         consumed = sum(len(got) for got, _ in steps) + skip * len(steps[0][0])
         assert sampler.state_dict(consumed) == sampler.state_dict()
     return steps
+
+
+def mixed(weights, num_samples, state=None):
+    """Return a mixture and its sampler. The numbers of the source named n begin at 1000 * n."""
+    mix = Mixture({name: [as_item(1000 * int(name) + n) for n in range(20)] for name in weights})
+    sampler = MixtureSampler(mix, weights, num_samples)
+    if state:
+        sampler.load_state_dict(state)
+    return mix, sampler
+
+
+def mixed_with_states(mode, weights, num_samples, state=None, passes=1, skip=0, **options):
+    """Return each batch of a mixture, with the state after it."""
+    accelerator, (mix, sampler) = accelerator_with(mode), mixed(weights, num_samples, state)
+    loader = accelerator.prepare(DataLoader(mix, BATCH, sampler=sampler, **options))
+    loaders = [accelerator.skip_first_batches(loader, skip) if skip else loader, *[loader] * (passes - 1)]
+    return [(numbers([batch]), sampler.state_dict()) for each in loaders for batch in each]
 
 
 def train(source, mode, workers, output, resume=None):

@@ -296,6 +296,62 @@ def test_the_samplers_state_includes_skipped_batches(run):
     assert run(loading.with_states, "sampled files", {}, EPOCH_3, skip=2) == tuple(steps[2:] for steps in whole)
 
 
+WEIGHTS, NEW_WEIGHTS = {"0": 2, "1": 1}, {"1": 1, "2": 3}
+
+
+def mixed_order(weights, num_samples, state=None):
+    mix, sampler = loading.mixed(weights, num_samples, state)
+    return [mix[index]["labels"] for index in sampler]
+
+
+def global_order(ranks):
+    """Return the samples of all steps. In each step, Accelerate gives the ranks consecutive parts of the order."""
+    return [number for step in zip(*ranks, strict=True) for got, _ in step for number in got]
+
+
+@every_mode
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_mixture_is_divided_once_and_resumes_with_other_weights(run, mode, workers):
+    whole = run(loading.mixed_with_states, mode, WEIGHTS, SAMPLES, passes=2, num_workers=workers)
+    order = global_order(whole)
+    assert order == mixed_order(WEIGHTS, 2 * SAMPLES)
+    assert mode["dispatch_batches"] or [state for _, state in whole[0]] == [state for _, state in whole[1]]
+    for done, (_, state) in enumerate(whole[0], 1):
+        end = (state["epoch"] + 1) * SAMPLES
+        assert mixed_order(WEIGHTS, SAMPLES, state) == order[done * len(order) // len(whole[0]):end]
+    _, state = whole[0][1]
+    resumed = run(loading.mixed_with_states, mode, NEW_WEIGHTS, SAMPLES, state, passes=2, num_workers=workers)
+    assert global_order(resumed) == mixed_order(NEW_WEIGHTS, 2 * SAMPLES, state)
+    assert mode["dispatch_batches"] or resumed[0][-1][1] == resumed[1][-1][1]
+
+
+@every_mode
+def test_a_longer_run_of_a_mixture_has_the_samples_that_drop_last_left_out(run, mode):
+    whole = run(loading.mixed_with_states, mode, WEIGHTS, SAMPLES + 7, drop_last=True)
+    (_, state), (_, of_rank_1) = (steps[-1] for steps in whole)
+    assert state == of_rank_1
+    assert global_order(whole) + mixed_order(WEIGHTS, 100, state) == mixed_order(WEIGHTS, 100)
+
+
+def test_a_mixture_skips_once_if_its_state_is_loaded_and_its_batches_are_skipped(run):
+    _, state = run(loading.mixed_with_states, {}, WEIGHTS, SAMPLES)[0][1]
+    job = loading.mixed_with_states, {}, NEW_WEIGHTS, SAMPLES, state
+    assert run(*job, passes=2, skip=2) == run(*job, passes=2)
+
+
+def test_a_mixture_refuses_the_state_of_a_rank_that_only_receives_batches(run):
+    _, state = run(loading.mixed_with_states, MODES[2], WEIGHTS, SAMPLES)[1][1]
+    refused(run, "save the state of rank 0", loading.mixed_with_states, {}, WEIGHTS, SAMPLES, state)
+
+
+def test_trainer_trains_on_a_mixture_and_resumes(run, tmp_path):
+    job = loading.train, "mixture", {}, 0, str(tmp_path)
+    trained = [got for got, _ in run(*job)]
+    assert together(trained) == sorted(mixed_order(WEIGHTS, 2 * SAMPLES))
+    for step in 4, 8:
+        assert [got for got, _ in run(*job, resume=step)] == [got[step * BATCH:] for got in trained], step
+
+
 @pytest.mark.parametrize("source, mode, workers", [
     ("files", {}, 0), ("records", {}, 1), ("sampled files", {}, 0), ("shards", {}, 2), ("shards", MODES[0], 0),
     ("sized shards", {}, 0), ("sized shards", {}, 5), ("sized shards", MODES[0], 2),
