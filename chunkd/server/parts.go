@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"strake/chunkd/server/admission"
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 )
 
@@ -126,8 +128,9 @@ func (r *request) claim(p *part, limit partLimit) bool {
 		return false
 	}
 	p.cached, p.used = r.pieces[r.piece].cached, 0
+	filed := r.nextIsFiled()
 	bytes := r.take(p.addRead(), limit.bytes)
-	for p.used < limit.reads && !p.cached && r.nextFits(limit.bytes-bytes) {
+	for p.used < limit.reads && !p.cached && r.nextFits(limit.bytes-bytes) && r.nextIsFiled() == filed {
 		bytes += r.take(p.addRead(), limit.bytes-bytes)
 	}
 	p.ticket.Tag = r.tag(false, bytes)
@@ -139,6 +142,13 @@ func (r *request) claim(p *part, limit partLimit) bool {
 // nextFits reports whether the next piece must come from the device, and is no longer than room. mu is held.
 func (r *request) nextFits(room int) bool {
 	return r.piece < len(r.pieces) && !r.pieces[r.piece].cached && len(r.pieces[r.piece].bytes)-r.at <= room
+}
+
+// nextIsFiled reports whether the next piece is in the data file. A bundle's pieces agree in that, because the others
+// are read one after the other. mu is held.
+func (r *request) nextIsFiled() bool {
+	next := &r.pieces[r.piece]
+	return r.source.Filed(next.offset, len(next.bytes))
 }
 
 // take points a device read at the read's next bytes, and returns how many it covers, which is at most room. mu is held.
@@ -182,21 +192,28 @@ func (p *part) ready(err error) {
 		r.reply.Queue = r.since.Sub(r.received) - r.reply.Service
 	}
 	r.mu.Unlock()
-	switch err, file := r.permitted(), r.source.File(); {
+	switch err := r.permitted(); {
 	case err != nil || p.cached:
 		spawn(p.finish(err))
-	case file == nil:
+	case !p.filed():
 		go p.blocking()
 	default:
 		for _, io := range p.ios[:p.used] {
-			io.File = file
+			io.File = r.source.File()
 		}
 		p.pending.Store(int32(p.used))
 		r.dev.submit(p.ios[:p.used]...)
 	}
 }
 
-// readBlocking reads a part through the Store, when the source has no file for the engine to read.
+// filed reports whether the engine can read all of the part from the data file.
+func (p *part) filed() bool {
+	return !slices.ContainsFunc(p.ios[:p.used], func(io *vfs.Read) bool {
+		return !p.r.source.Filed(layout.ShardOffset(io.Off), len(io.Buf))
+	})
+}
+
+// readBlocking reads a part through the Store.
 func (p *part) readBlocking() {
 	var err error
 	for _, d := range p.reads[:p.used] {

@@ -32,7 +32,7 @@ func readAsServer(s *Store, ref frame.ShardRef, off layout.ShardOffset, n int) (
 	defer src.Close()
 	switch {
 	case src.Cached(off, data):
-	case src.File() == nil:
+	case !src.Filed(off, n):
 		_, err = s.Read(ref, ranges, data)
 	default:
 		engine, _ := vfs.NewEngine(vfs.EngineThreads) // files in memory get no other
@@ -165,5 +165,48 @@ func TestDataFilesStayOutOfThePageCache(t *testing.T) {
 		if stat.Cache > 0 {
 			t.Errorf("%d pages of %s are in the page cache", stat.Cache, name)
 		}
+	}
+}
+
+func TestSumsOfSmallUnitsInAnOpenShardAreCachedUpToAHole(t *testing.T) {
+	const unit, span = 2 * layout.BlockSize, 64 << 10
+	s := opened(t, formatted(t, newMem()))
+	ok(t, s.Create(testSpec(1)))
+	unitAt := func(off int) Append { return unitOf(1, 5, layout.Seq(1+off/unit), layout.ShardOffset(off), unit) }
+	late := unitAt(span + unit)
+	for off := 0; off < 2*span; off += unit {
+		if off != span+unit {
+			ok(t, s.Append(unitAt(off)))
+		}
+	}
+	synced(t, s, 1)
+	ok(t, s.moveAll())
+	for off, want := range map[layout.ShardOffset]bool{0: true, span: false} {
+		_, _, err := readAsServer(s, testRef(1), off, layout.BlockSize)
+		ok(t, err)
+		var src Source
+		if got := s.TryOpenSource(&src, testRef(1), []frame.ReadRange{{Offset: off + 3*unit, Length: unit}}, true); got != want {
+			t.Errorf("after a read at %d, the sums of its neighbours are cached: %v, want %v", off, got, want)
+		}
+		src.Close()
+	}
+	ok(t, s.Append(late))
+	if data, crcs, err := readAsServer(s, testRef(1), span+unit, unit); err != nil || !bytes.Equal(data, late.Payload) || crcs[0] != crcOf(data) {
+		t.Errorf("the unit that filled the hole has wrong bytes or checksums: %v", err)
+	}
+}
+
+func TestAUnitInTheLogDoesNotKeepEarlierOnesFromTheEngine(t *testing.T) {
+	const unit = layout.BlockSize
+	s := opened(t, formatted(t, newMem()))
+	ok(t, errors.Join(s.Create(testSpec(1)), s.Append(unitOf(1, 5, 1, 0, unit))))
+	synced(t, s, 1)
+	ok(t, errors.Join(s.moveAll(), s.Append(unitOf(1, 5, 2, unit, unit))))
+	synced(t, s, 1)
+	var src Source
+	ok(t, s.OpenSource(&src, testRef(1), []frame.ReadRange{{Offset: 0, Length: unit}, {Offset: unit, Length: unit}}, true))
+	defer src.Close()
+	if moved, logged := src.Filed(0, unit), src.Filed(unit, unit); !moved || logged {
+		t.Errorf("the data file has the moved unit: %v, and the logged one: %v", moved, logged)
 	}
 }

@@ -82,11 +82,11 @@ func (r *Reader) rangeSums(sh *Pinned, g frame.ReadRange, dst []blocksum.Sum, ke
 		return dst, nil
 	}
 	load := g
-	keepSpans := keep && sh.Row.State == format.ShardFinalized // its holes are permanent
-	if keepSpans {
-		load = crccache.Widen(g)
+	if wide := crccache.Widen(g); keep && sh.filed(wide) {
+		load = wide
 	}
 	sums := make([]blocksum.Sum, load.Length/layout.BlockSize)
+	indexedEnd := load.Offset // the index has a stripe for every block up to here
 	err := r.cover(sh, load, func(record *index.Record, indexed bool) error {
 		unit, err := record.Sums()
 		if err != nil {
@@ -97,13 +97,21 @@ func (r *Reader) rangeSums(sh *Pinned, g frame.ReadRange, dst []blocksum.Sum, ke
 		if keep && indexed {
 			r.Checksums.PutUnit(version, record.Offset, unit)
 		}
+		if indexed && from == indexedEnd {
+			indexedEnd = record.End()
+		}
 		return nil
 	})
 	if err != nil {
 		return dst, err
 	}
-	if keepSpans {
-		r.Checksums.Put(version, load.Offset, sums)
+	// A hole is permanent only in a finalized shard.
+	final := sums
+	if sh.Row.State != format.ShardFinalized {
+		final = sums[:min(len(sums), int((indexedEnd-load.Offset)/layout.BlockSize))]
+	}
+	if keep {
+		r.Checksums.PutUnit(version, load.Offset, final)
 	}
 	return append(dst, sums[(g.Offset-load.Offset)/layout.BlockSize:][:g.Length/layout.BlockSize]...), nil
 }

@@ -81,6 +81,11 @@ func (r *Reader) Unpin(sh Pinned) {
 	}
 }
 
+// filed reports whether the data file has every unit that overlaps a range.
+func (sh *Pinned) filed(g frame.ReadRange) bool {
+	return sh.Active == nil || sh.Active.Filed(g.Offset, int(g.Length))
+}
+
 // check refuses a range outside the shard, and one that touches a stripe whose log record was damaged: its
 // place in the data file was never written and would read as zeros.
 func (r *Reader) check(row *shardtable.Row, g frame.ReadRange) error {

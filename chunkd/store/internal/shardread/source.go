@@ -2,6 +2,7 @@ package shardread
 
 import (
 	"cmp"
+	"math"
 	"sync/atomic"
 
 	"strake/chunkd/format"
@@ -28,9 +29,13 @@ type Source struct {
 
 	reader *Reader
 	row    shardtable.Row
-	file   *datafile.File // nil if the Source is closed, or the data file does not have all the bytes yet
-	cached bool           // the read cache may be used
+	file   *datafile.File     // nil if the Source is closed
+	filed  layout.ShardOffset // the data file has the request's bytes below this offset
+	cached bool               // the read cache may be used
 }
+
+// allFiled is Source.filed if the data file has all the bytes.
+const allFiled = layout.ShardOffset(math.MaxInt64)
 
 // CacheCounters count the bytes that were looked up in the read cache.
 type CacheCounters struct{ Hit, Missed atomic.Uint64 }
@@ -42,7 +47,7 @@ func (r *Reader) Open(src *Source, ref frame.ShardRef, ranges []frame.ReadRange,
 		return err
 	}
 	defer r.Unpin(sh)
-	sums, filed, readable := src.Sums[:0], true, true
+	sums, filed, readable := src.Sums[:0], allFiled, true
 	for _, g := range ranges {
 		if err := r.check(&sh.Row, g); err != nil {
 			return err
@@ -54,16 +59,16 @@ func (r *Reader) Open(src *Source, ref frame.ShardRef, ranges []frame.ReadRange,
 			return err
 		}
 		readable = readable && err == nil
-		filed = filed && (sh.Active == nil || sh.Active.Filed(g.Offset, int(g.Length)))
+		if !sh.filed(g) {
+			filed = min(filed, g.Offset)
+		}
 	}
 	if !readable {
 		sums = sums[:0]
 	}
 	src.describe(&sh.Row, sums, checksums)
-	if filed {
-		r.Files.Retain(sh.file)
-		src.reader, src.file = r, sh.file
-	}
+	r.Files.Retain(sh.file)
+	src.reader, src.file, src.filed = r, sh.file, filed
 	return nil
 }
 
@@ -93,17 +98,19 @@ func (r *Reader) TryOpen(src *Source, ref frame.ShardRef, ranges []frame.ReadRan
 		}
 	}
 	src.describe(&row, sums, checksums)
-	src.reader = r
+	src.reader, src.filed = r, allFiled
 	src.file = r.Files.Share(datafile.Name{Key: row.Key(), Generation: row.Generation})
 	return src.file != nil
 }
 
-// File returns the data file, to be read with direct I/O. It is nil if some of the request's bytes
-// are still in memory or in the append log; the caller then uses the store's Read.
+// Filed reports whether n of the request's bytes can be read from File. Otherwise they may still be in memory or in
+// the append log, and the caller uses the store's Read. Those units lie at the end of a shard.
+func (s *Source) Filed(off layout.ShardOffset, n int) bool {
+	return s.file != nil && off+layout.ShardOffset(n) <= s.filed
+}
+
+// File returns the data file, to be read with direct I/O where Filed allows it.
 func (s *Source) File() vfs.File {
-	if s.file == nil {
-		return nil
-	}
 	return device.Unguarded(s.file.File)
 }
 
@@ -119,7 +126,7 @@ func (s *Source) Check(p []byte, n int, err error) error {
 
 // Cached fills dst from the read cache, and reports whether all of it was there.
 func (s *Source) Cached(off layout.ShardOffset, dst []byte) bool {
-	if s.file == nil || !s.cached {
+	if !s.cached || !s.Filed(off, len(dst)) {
 		return false
 	}
 	if !s.reader.Cache.Get(s.row.Version, off, dst) {
@@ -134,7 +141,7 @@ func (s *Source) Cached(off layout.ShardOffset, dst []byte) bool {
 // their first block. Only blocks that match their checksums are kept, so the cache never holds the result
 // of a bad read, or a block that has not been written yet.
 func (s *Source) Offer(off layout.ShardOffset, data []byte, first int) {
-	if s.file == nil || !s.cached {
+	if !s.cached || !s.Filed(off, len(data)) {
 		return
 	}
 	s.reader.Cache.Offer(s.row.Version, off, data, func(i int) bool {
