@@ -85,6 +85,8 @@ type Request struct {
 	Throttled bool
 	// Crowded says that a server has reported contention between clients to this class within CrowdedFor.
 	Crowded bool
+	// Scattered says that the previous read found its blocks in many places.
+	Scattered bool
 }
 
 // Fetch is a range to prefetch, which may be empty.
@@ -183,7 +185,7 @@ func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	if layout.BlockCount(s.first) <= p.inFlight {
 		p.most = 2 * asked
 	}
-	if r.Throttled { // a throttled stream's wide window must not grow (I6 in doc.go)
+	if r.Throttled || r.Scattered { // the wide window must not grow (I6 in doc.go)
 		p.most = 0
 	}
 	return p

@@ -26,6 +26,9 @@
 // succeed whenever the ceiling rises. Also, the memory and the bursts of a wide window would delay the
 // class that the ceiling protects.
 //
+// A stream over scattered blocks does not try them either. Each of its reads already reaches many servers, and
+// a wide window would put tens of thousands of small reads into the drives' queues, ahead of everything else.
+//
 // When many clients compete for a server (a crowd), wasted read-ahead takes bandwidth from other readers.
 // The ordinary window then has the same bounds as a wide one, and a short slice gets no read-ahead. A long
 // stream keeps its window: it wastes little, and nodes that load one model together need wide windows to
@@ -39,6 +42,6 @@
 //	I3  Nothing is allocated.
 //	I4  A wide range is no larger than the memory that the caller has offered.
 //	I5  No window reaches past the place where another stream began, before its reader does.
-//	I6  A wide window does not grow while its stream is throttled.
+//	I6  A wide window does not grow while its stream is throttled or scattered.
 //	I7  In a crowd, an ordinary window is no larger than a wide one may become.
 package readahead

@@ -19,6 +19,7 @@ type reader struct {
 	mibPerMillisecond func(aheadMiB float64) float64
 	room              layout.BlockCount
 	cores             int
+	scattered         bool
 	now               time.Duration
 	at, given         layout.BlockNumber
 	// wideReads counts the reads with more than an ordinary window ahead of them.
@@ -34,7 +35,7 @@ func (r *reader) ahead() layout.BlockCount { return layout.BlockCount(max(r.give
 
 func (r *reader) read(blocks layout.BlockCount) {
 	for range blocks / Chunk {
-		request := Request{Range: layout.Range{Start: r.at, Count: Chunk}, Now: r.now, Cores: r.cores, Room: r.room - min(r.room, r.ahead())}
+		request := Request{Range: layout.Range{Start: r.at, Count: Chunk}, Now: r.now, Cores: r.cores, Scattered: r.scattered, Room: r.room - min(r.room, r.ahead())}
 		if f := r.Read(request, StartOf(layout.ClassTraining), 4, 1<<40); f.Count > 0 {
 			r.given = f.End()
 		}
@@ -59,6 +60,18 @@ func TestAWindowGrowsOnlyWhileThatRaisesTheRate(t *testing.T) {
 		r.read(3 * gibBlocks / 2)
 		r.expectAhead(t, "after 1.5 GiB", saturation-4, saturation)
 	}
+}
+
+func TestAScatteredStreamTriesNoWideWindow(t *testing.T) {
+	r := saturatingAt(256)
+	r.scattered = true
+	r.read(2 * gibBlocks)
+	if r.wideReads != 0 {
+		t.Errorf("%d MiB of scattered blocks were read with a wide window", r.wideReads)
+	}
+	r.scattered = false
+	r.read(2 * gibBlocks)
+	r.expectAhead(t, "after 2 GiB in order", 252, 256)
 }
 
 func TestAWindowGrowsPastSizesThatGainNothing(t *testing.T) {

@@ -30,6 +30,7 @@ const (
 type readAhead struct {
 	busy      atomic.Int64 // bytes of reads in flight
 	hasChunks atomic.Bool  // there are chunks; lets a read skip the lock
+	scattered atomic.Bool  // see readahead.Request.Scattered
 
 	mu       sync.Mutex // guards all below
 	detector readahead.Detector
@@ -58,7 +59,7 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Cores: rd.Shared.cores,
-		Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
+		Scattered: a.scattered.Load(), Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
 	now := rd.Shared.watchdog.began.Add(read.Now)
 	read.Throttled = rd.Shared.peers.SinceSlowed(rd.Class(), now) < readahead.ThrottledFor
 	read.Crowded = rd.Shared.peers.SinceCrowded(rd.Class(), now) < readahead.CrowdedFor
@@ -69,6 +70,13 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 }
 
 func (a *readAhead) end(n int) { a.busy.Add(int64(-n)) }
+
+// resolved notes where a read has found its blocks.
+func (a *readAhead) resolved(pieces []Piece) {
+	if now := isScattered(pieces); now != a.scattered.Load() { // Most reads then write no shared memory.
+		a.scattered.Store(now)
+	}
+}
 
 // start prefetches a chunk, unless it overlaps another or there is no room.
 func (a *readAhead) start(rd *Reader, r layout.Range, wide bool) {

@@ -216,6 +216,7 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request, firstTry bool) error
 		}
 		at += int(run.Count.Bytes())
 	}
+	rd.ahead.resolved(r.pieces)
 	pieces, err := rd.serveAhead(ctx, r)
 	if err != nil {
 		return err

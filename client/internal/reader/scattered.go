@@ -10,6 +10,8 @@ import (
 const (
 	// fewPieces is the number of pieces below which a range does not count as scattered.
 	fewPieces = 4
+	// shortRun is the mean length of the runs in a scattered range, at most. It is 64 KiB.
+	shortRun = 16
 	// maxKept is the longest read whose bytes are kept for the Reorderer, in blocks.
 	maxKept = layout.MaxStripePayload / layout.BlockSize
 )
@@ -21,6 +23,18 @@ type Reorderer interface {
 	Found(ctx context.Context, r layout.Range, pieces []Piece, canKeep bool) bool
 	// Store takes over a reference to the range's verified bytes. data is nil if they could not be read.
 	Store(r layout.Range, pieces []Piece, data *buffer.Buffer)
+}
+
+// isScattered reports whether the pieces form short runs, which end where the next piece lies earlier or in another segment.
+func isScattered(pieces []Piece) bool {
+	var blocks, jumps layout.BlockCount
+	for i := range pieces {
+		blocks += pieces[i].Count
+		if i > 0 && (pieces[i].Place.Segment != pieces[i-1].Place.Segment || pieces[i].Place.Offset < pieces[i-1].Place.Offset) {
+			jumps++
+		}
+	}
+	return jumps >= fewPieces && jumps*shortRun >= blocks
 }
 
 // reportScattered tells the Reorderer of a range, and reports whether it wants the bytes. A read for inference never
