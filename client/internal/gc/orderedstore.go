@@ -129,6 +129,7 @@ func (s *orderedStore) append(ctx context.Context, list []clean.Live, first layo
 			return err
 		}
 		if g != geometryOf(s.info.Geometry) {
+			s.cfg.Writer.CloseCold() // so that the next attempt asks for another
 			return errs.New(errs.Unavailable, "", "the cell grants only a %v segment, which would waste space", g)
 		}
 		var batch []clean.Live

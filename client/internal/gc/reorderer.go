@@ -19,9 +19,10 @@ import (
 const (
 	// maxOffers bounds the ranges whose bytes are being read for the Reorderer, or wait for it.
 	maxOffers = 8
-	// maxOfferWait is how long a read waits for one of those places.
+	// maxOfferWait is how long a read waits for one of those places. After that, reads offer nothing until the task
+	// takes the next offer.
 	maxOfferWait = time.Second
-	// offerPauseIntervals is how many intervals reads offer nothing after an offer could not be stored in time, or at all.
+	// offerPauseIntervals is how many intervals reads offer nothing after an offer could not be stored.
 	offerPauseIntervals = 2
 )
 
@@ -45,6 +46,7 @@ type Reorderer struct {
 	due         time.Time // when the next window of demand may be rewritten
 	offers      fifo.Queue[offer]
 	pausedUntil time.Time // reads offer nothing until then
+	stalled     bool      // a read has waited in vain, and the task has taken no offer since
 	stopped     bool
 }
 
@@ -75,7 +77,7 @@ func (o *Reorderer) Found(ctx context.Context, r layout.Range, pieces []reader.P
 	wait, cancel := o.c.cfg.RT.WithTimeout(ctx, maxOfferWait)
 	defer cancel()
 	if err := o.places.Acquire(wait); err != nil {
-		o.pauseOffers()
+		o.noteStall()
 		return false
 	}
 	return true
@@ -90,7 +92,14 @@ func (o *Reorderer) note(r layout.Range) bool {
 		o.due = now.Add(o.c.cfg.Interval)
 		task.Notify(o.wake)
 	}
-	return o.demand.Add(r) && !now.Before(o.pausedUntil) && !o.stopped
+	return o.demand.Add(r) && !now.Before(o.pausedUntil) && !o.stalled && !o.stopped
+}
+
+// noteStall stops the offers if the task has some that it has not stored.
+func (o *Reorderer) noteStall() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stalled = o.offers.Len() > 0
 }
 
 func (o *Reorderer) pauseOffers() {
@@ -152,6 +161,7 @@ func (o *Reorderer) run() {
 func (o *Reorderer) storeOffer(ctx context.Context) {
 	o.mu.Lock()
 	next := o.offers.Pop()
+	o.stalled = false
 	o.mu.Unlock()
 	defer o.release(next)
 	list, err := o.store.choose(ctx, next.extents)
