@@ -22,6 +22,9 @@ const (
 const (
 	// inlineStreak is the number of consecutive, non-overlapping inline calls after which callers read for themselves.
 	inlineStreak = 4
+	// excusedCalls is how many calls in a row that are not inline a complete streak survives. Beside a slow drive every
+	// sixth small read is degraded, and makes such a call on most connections. The other reads should stay inline.
+	excusedCalls = 4
 	// parkInterval is how often a parked reader checks whether there have been calls.
 	parkInterval = 200 * time.Millisecond
 )
@@ -66,13 +69,17 @@ func (c *conn) wakeReader() {
 // count updates the streak of non-overlapping inline calls. mu is held.
 func (c *conn) count(call *Call) {
 	switch {
+	case c.calls.Load() > 0, !call.Inline && c.streak <= inlineStreak:
+		c.streak = 0
 	case !call.Inline:
-		c.streak = 0
-		c.wakeReader()
-	case c.calls.Load() > 0:
-		c.streak = 0
-	default:
+		c.streak--
+	case c.streak+1 < inlineStreak:
 		c.streak++
+	default:
+		c.streak = inlineStreak + excusedCalls
+	}
+	if !call.Inline {
+		c.wakeReader()
 	}
 }
 
