@@ -27,6 +27,10 @@ bench-samples: build ## shuffled tar samples and lines, opening 100 million line
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_samples.py \
 	  $(if $(CASES),--cases $(CASES))
 
+bench-parquet: build ## an import of Parquet files beside pyarrow, and its memory on a file of 4 GiB: [CASES="speed memory memory-one-group"] [TLS=1]
+	SUITE=unstable e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples python3 -B e2e/python/bench_parquet.py \
+	  $(if $(CASES),--cases $(CASES)) $(if $(TLS),--tls)
+
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
 	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv

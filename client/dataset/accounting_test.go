@@ -101,7 +101,7 @@ func TestEveryLineIsASampleOnceOrItsFileIsNamed(t *testing.T) {
 			return all
 		}
 
-		name, o := fmt.Sprintf("ds@s%d", seed), ImportOptions{Index: true, Decompress: true}
+		name, o := fmt.Sprintf("ds@s%d", seed), ImportOptions{Index: true, KeepParquet: true, Decompress: true}
 		t.Logf("seed %d: %q", seed, files.names())
 		if len(broken) > 0 {
 			_, err := Import(t.Context(), cell, name, o, Path(dir))
@@ -153,7 +153,7 @@ func TestEachFileHasAStatus(t *testing.T) {
 		"README.txt": "r", "LICENSE": "l", "index.json": "{}", "license.json": "{3}", ".hidden.json": "{", "NOTICE": "named"}
 	want := map[Status]string{StatusSamples: "NOTICE a.json license.json", StatusProblem: "b.json c.parquet cut.json e.json.gz",
 		StatusEmpty: "empty.txt", StatusNoData: ".hidden.json LICENSE README.txt index.json"}
-	importWith(t, cell, "ds@v1", ImportOptions{Lines: []string{"NOTICE", "LIC*"}, KeepBroken: true}, Path(files.dir(t)))
+	importWith(t, cell, "ds@v1", ImportOptions{Lines: []string{"NOTICE", "LIC*"}, KeepBroken: true, KeepParquet: true}, Path(files.dir(t)))
 	d, _ := open(t, cell, "ds@v1")
 	got := map[Status]string{}
 	for f, err := range d.Statuses(t.Context(), 0, d.Len()) {
@@ -171,8 +171,8 @@ func TestEachFileHasAStatus(t *testing.T) {
 func TestFilesWithoutSamplesAreRefusedBeforeTheyAreCopied(t *testing.T) {
 	copied := false
 	o := ImportOptions{Index: true, Progress: func(Progress) { copied = true }}
-	_, err := Import(t.Context(), startCell(t), "ds@v1", o, Path(tree{"dataset_infos.json": "{}", "data/0.parquet": "PAR1"}.dir(t)))
-	wantError(t, err, client.ErrInvalidArgument, `no samples to index: "data/0.parquet"`)
+	_, err := Import(t.Context(), startCell(t), "ds@v1", o, Path(tree{"dataset_infos.json": "{}", "data/0.arrow": "ARROW1"}.dir(t)))
+	wantError(t, err, client.ErrInvalidArgument, `no samples to index: "data/0.arrow"`)
 	if copied {
 		t.Error("the import began to copy")
 	}

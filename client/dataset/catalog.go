@@ -150,7 +150,7 @@ func (c *catalog) checkConflict(key string) error {
 		case rest == "":
 			return errs.New(errs.InvalidArgument, "", "the name %s occurs twice", quote(key)).
 				WithHint("if different sources have it, use --subdirs to give each source a directory of its own; " +
-					"if --decompress makes it of a compressed copy, use --exclude for that copy, or --remove for a file of the base")
+					"if --decompress or --parquet makes it of another file, use --exclude for that file, or --remove for a file of the base")
 		case rest[0] == '/':
 			return errs.New(errs.InvalidArgument, "", "%s is both a directory and a file or link", quote(leaf)).
 				WithHint("rename one of them")

@@ -90,6 +90,19 @@ type ImportOptions struct {
 	// LargeWindow raises the limit for the windows of zstd and xz from 128 MiB to 2 GiB. Two files are then
 	// decompressed at once, and each may take that much memory.
 	LargeWindow bool
+	// Parquet stores each file named *.parquet, including those of Base, as JSON Lines (*.jsonl), or as a
+	// WebDataset shard (*.tar) if it has binary columns. It implies Index, and needs the same room in TempDir as
+	// Decompress. docs/guides/parquet.md specifies the result.
+	Parquet bool
+	// Columns names the top-level columns that Parquet keeps, in order. If it is nil, those of Base apply.
+	// If it is empty, all are kept.
+	Columns []string
+	// KeepParquet stores Parquet files as they are, and keeps the version from inheriting Parquet from Base.
+	// An import with Index needs either Parquet or KeepParquet if an input has such a file.
+	KeepParquet bool
+	// Unpacking, if not nil, is called every few seconds while the import waits for a large file to be
+	// decompressed or converted, with the bytes that the file has given so far.
+	Unpacking func(name string, bytes int64)
 	// Workers is the number of parallel file reads and volume writes; 0 means 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
@@ -143,6 +156,10 @@ type ImportResult struct {
 	Resumed bool `json:"resumed"`
 	// DecompressedFiles counts the files that were stored decompressed.
 	DecompressedFiles int64 `json:"decompressed_files,omitempty"`
+	// ConvertedFiles counts the Parquet files that were stored as JSON Lines or as shards.
+	ConvertedFiles int64 `json:"converted_files,omitempty"`
+	// ColumnsDiffer reports that the base's Parquet files were converted with other columns.
+	ColumnsDiffer bool `json:"columns_differ,omitempty"`
 	// ScannedFiles counts the files that were scanned for samples.
 	ScannedFiles int64 `json:"scanned_files,omitempty"`
 	// UnindexedFiles counts the files that should have samples, but could not be indexed.
@@ -166,6 +183,8 @@ type importer struct {
 	unpacking []unpacking     // oldest first
 	latest    *base           // the newest version, if there is no base; may be nil
 	changes   changes
+	// replacedParquet has the Parquet files of the base for which an input has one of the same name.
+	replacedParquet map[string]bool
 
 	end          int64 // where the next new member goes
 	checkpointed int64 // the FilesEnd that is durable
@@ -229,7 +248,8 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		return ImportResult{}, err
 	}
 	im := &importer{o: o, target: t, base: from, exclude: patterns, stored: stored, topModes: map[string]int64{},
-		entries: o.newSorter(), links: o.newSorter(), result: ImportResult{Name: n.String()}}
+		entries: o.newSorter(), links: o.newSorter(), replacedParquet: map[string]bool{}, result: ImportResult{Name: n.String()}}
+	im.result.ColumnsDiffer = from != nil && from.trailer.Options.Parquet && o.Parquet && stored.Columns != from.trailer.Options.Columns
 	im.copier = &copier{target: t, workers: o.Workers, retired: im.retired}
 	defer im.close(ctx)
 	if err = im.begin(ctx, n.Snapshot); err == nil {

@@ -32,7 +32,7 @@ func (im *importer) newIndexer(ctx context.Context) (*indexer, error) {
 	if !im.o.Index {
 		return nil, nil
 	}
-	kinds, err := newFileKinds(im.o.Lines, linePatterns(im.stored))
+	kinds, err := newFileKinds(im.o.Lines, splitList(im.stored.Lines[:]))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/parquet"
 	"strake/client/dataset/internal/scan"
 	"strake/internal/errs"
 )
@@ -30,7 +31,7 @@ func repeatsSamples(name, target string, isDir, belowLink bool, skip func(name s
 	inInput := path.Join(path.Dir(name), target)
 	// A ".." that follows a name may lead anywhere, if that name is a link.
 	isPlain := path.Clean(target) == target && filepath.IsLocal(inInput) && (!belowLink || filepath.IsLocal(target))
-	sameKind := isDir || scan.KindOf(name) != scan.None && scan.KindOf(name) == scan.KindOf(inInput)
+	sameKind := isDir || scan.KindOf(name) != scan.None && scan.KindOf(name) == scan.KindOf(inInput) || parquet.Match(name) && parquet.Match(inInput)
 	return isPlain && sameKind && !skip(inInput, isDir)
 }
 

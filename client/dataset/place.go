@@ -45,6 +45,13 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if im.count > MaxEntries {
 		return errs.New(errs.TooLarge, "", "a dataset holds at most %d entries", MaxEntries).WithHint("split it into several datasets")
 	}
+	it.Time = min(max(it.Time, 0), tarfmt.MaxNumber)
+	switch {
+	case im.o.Parquet && it.concernsParquet():
+		return im.convert(ctx, it)
+	case im.o.refusesParquet() && !it.fromBase && it.concernsParquet(): // checkSources cannot see into archives.
+		return im.refused.add(errNeedsParquet(it.name))
+	}
 	if it.hardLink != "" {
 		target := joinName(under, it.hardLink)
 		if err := checkName(target); err != nil {
@@ -57,7 +64,6 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 		im.hardLinks++
 		return im.entries.Add(target, append([]byte{hardLinkMark}, it.name...))
 	}
-	it.Time = min(max(it.Time, 0), tarfmt.MaxNumber)
 	if stored != it.name {
 		return im.decompress(ctx, it)
 	}

@@ -10,8 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"strake/client/dataset/internal/glob"
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/parquet"
 	"strake/client/dataset/internal/scan"
 	"strake/internal/errs"
 	"strake/internal/tarzip"
@@ -19,6 +21,11 @@ import (
 
 // checkSources finds the mistakes that the names in the inputs reveal, before any data is copied.
 func checkSources(ctx context.Context, o *ImportOptions, from *base, inputs []Input) error {
+	if o.refusesParquet() {
+		if err := checkForParquet(ctx, o, inputs); err != nil {
+			return err
+		}
+	}
 	if from == nil && o.Index {
 		return checkForSamples(ctx, o, inputs)
 	}
@@ -31,6 +38,41 @@ func checkSources(ctx context.Context, o *ImportOptions, from *base, inputs []In
 		}
 	}
 	return nil
+}
+
+// checkForParquet fails at the first Parquet file of the inputs. It leaves archives, and any error of
+// listing, to the import proper.
+func checkForParquet(ctx context.Context, o *ImportOptions, inputs []Input) error {
+	excluded, err := glob.ParseExclusions(o.Exclude)
+	if err != nil {
+		return err
+	}
+	var found error
+	for _, in := range inputs {
+		skip := func(name string, isDir bool) bool { return excluded.Match(in.nameOf(o, item{name: name}), isDir) }
+		visit := func(it item) error {
+			name := in.nameOf(o, it)
+			if it.stream != nil {
+				return errors.New("it is an archive")
+			}
+			if it.Type() == index.TypeFile && parquet.Match(name) && !excluded.Match(name, false) {
+				found = errNeedsParquet(name)
+			}
+			return found
+		}
+		if found == nil && in.canList() {
+			_ = in.each(ctx, o, skip, visit)
+		}
+	}
+	return found
+}
+
+// nameOf returns the path in the dataset of one of the input's members, before any conversion.
+func (in Input) nameOf(o *ImportOptions, it item) string {
+	if it.single && it.name == in.under {
+		return joinName(o.Prefix, it.name)
+	}
+	return joinName(joinName(o.Prefix, in.under), it.name)
 }
 
 // checkForSamples fails if the names show that no file can have samples. It lists the inputs up to the first
@@ -47,15 +89,12 @@ func checkForSamples(ctx context.Context, o *ImportOptions, inputs []Input) erro
 			if it.Type() != index.TypeFile {
 				return nil
 			}
-			name := joinName(joinName(o.Prefix, in.under), it.name)
-			if it.single && it.name == in.under {
-				name = joinName(o.Prefix, it.name)
-			}
+			name := in.nameOf(o, it)
 			if o.Decompress {
 				name, _ = packed.PlainName(name)
 			}
 			f := kinds.describe(name, scan.None)
-			if it.stream != nil || f.Kind != scan.None && f.Problem == "" {
+			if it.stream != nil || f.Kind != scan.None && f.Problem == "" || o.Parquet && parquet.Match(name) {
 				return errPossible
 			}
 			files.add(name, it.Size, f)
@@ -94,6 +133,11 @@ func (in Input) localInfo() fs.FileInfo {
 // a directory of the base. The files that it was meant to replace, or to join, would be read without it.
 func (b *base) checkPlace(ctx context.Context, o *ImportOptions, in Input) error {
 	from, names := in.topEntries(o)
+	for _, name := range names {
+		if o.Parquet && parquet.Match(name) {
+			names = append(names, convertedNames(name)...)
+		}
+	}
 	for _, name := range names {
 		if o.Decompress {
 			name, _ = packed.PlainName(name)

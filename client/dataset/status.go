@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/parquet"
 	"strake/client/dataset/internal/samples"
 	"strake/client/dataset/internal/scan"
 	"strake/internal/errs"
@@ -72,6 +73,8 @@ func statusOf(name string, size int64, f samples.File) (_ Status, problem string
 		return StatusNoData, ""
 	case f.Problem != "":
 		return StatusProblem, f.Problem
+	case f.Kind == scan.None && parquet.Match(name):
+		return StatusProblem, "it is a Parquet file; `strake dataset import --parquet` stores its rows as samples"
 	case f.Kind == scan.None:
 		return StatusProblem, "files of its type have no samples; convert it to JSON Lines or a tar shard, or name it with --lines if it is text"
 	// Release 0.6.0 recorded no problem for the next two.

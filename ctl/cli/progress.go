@@ -50,6 +50,13 @@ func (b *bars) line(out io.Writer, text string) {
 	fmt.Fprintln(out, text)
 }
 
+// Status prints a line of progress on stderr, above the bar if there is one. With -o json it prints nothing.
+func (a *App) Status(text string) {
+	if !a.JSON() {
+		a.bars.line(a.Err, text)
+	}
+}
+
 // lineEvery is how often a line is written when there is no terminal.
 const lineEvery = 5 * time.Second
 

@@ -1,11 +1,13 @@
 package archive
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/parquet-go/parquet-go"
 	"golang.org/x/sync/errgroup"
 
 	"strake/e2e/archive/s3test"
@@ -54,6 +56,30 @@ func TestDatasetImportPagesRetriesAndReadsTars(t *testing.T) {
 	s.must(s.bucket.Put(t.Context(), "model.tar", model))
 	s.run("dataset import m@v1 s3://bucket/model.tar")
 	s.wantOutput("dataset cat m@v1 model.tar", model)
+}
+
+func TestDatasetImportReadsOnlyTheSelectedColumnsOfParquet(t *testing.T) {
+	s := start(t)
+	type row struct {
+		Image []byte
+		Text  string
+	}
+	var file bytes.Buffer
+	s.must(parquet.Write(&file, []row{{random(1, 1<<20), "one"}, {random(2, 1<<20), "two"}}, parquet.MaxRowsPerRowGroup(1), parquet.SkipPageBounds("Image")))
+	s.must(s.bucket.Put(t.Context(), "in/a.parquet", file.Bytes()))
+	s.refused("dataset import d@v1 s3://bucket/in --index", "invalid-argument", "--parquet")
+	received := s.proxy.Received.Load()
+	s.run("dataset import d@v1 s3://bucket/in --parquet --columns Text")
+	if n := s.proxy.Received.Load() - received; n > 100_000 {
+		t.Errorf("the import downloaded %d bytes", n)
+	}
+	s.wantOutput("dataset cat d@v1 a.jsonl", []byte(`{"Text":"one"}`+"\n"+`{"Text":"two"}`+"\n"))
+
+	s.proxy.Inject(unreliable())
+	s.run("dataset import e@v1 s3://bucket/in/a.parquet --parquet")
+	if !strings.Contains(s.run("dataset cat e@v1 a.tar"), string(random(2, 1<<20))) {
+		t.Error("the shard lacks the second image")
+	}
 }
 
 func TestDatasetImportResumesAndNoticesChanges(t *testing.T) {

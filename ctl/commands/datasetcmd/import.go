@@ -46,7 +46,12 @@ WebDataset samples in *.tar, and the lines in *.jsonl, *.ndjson, *.txt, and *.js
 each line. A tar file that is a source is then stored whole, as a shard. The import refuses broken
 files, and ends with a summary that accounts for all the others.
 
-A version remembers --index, --lines, --decompress and --large-window, and --base applies them again.`
+--parquet turns the rows of each *.parquet file into samples. a.parquet becomes a.jsonl, with an object
+for each row. If it has binary columns, it becomes the shard a.tar, where a row's binary values are
+members named after their columns, and the rest is its member json.
+
+A version remembers --index, --lines, --decompress, --large-window, --parquet and --columns, and
+--base applies them again.`
 
 // maxUnindexedNotes is the maximum number of notes about individual files that cannot be indexed.
 const maxUnindexedNotes = 10
@@ -60,6 +65,7 @@ func (a *app) importCommand() *cobra.Command {
 		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
 			"  strake dataset import coco@v1 s3://datasets/coco\n" +
 			"  strake dataset import corpus@v1 /data/corpus --index --decompress\n" +
+			"  strake dataset import web@v1 s3://datasets/web --parquet --columns text,url\n" +
 			"  strake dataset import corpus@v2 --base corpus@v1 --prefix train fixed.jsonl\n" +
 			"  strake dataset import corpus@v3 --base corpus@v2 --remove /web --prefix web /data/web\n" +
 			"  strake dataset import tuned@v1 strakefs://runs/final\n" +
@@ -86,6 +92,10 @@ func (a *app) importCommand() *cobra.Command {
 			}
 			o.Tier = tier.String()
 			o.KeepCompressed = cmd.Flags().Changed("decompress") && !o.Decompress
+			o.KeepParquet = cmd.Flags().Changed("parquet") && !o.Parquet
+			if len(o.Columns) > 0 && !o.Parquet && (o.Base == "" || o.KeepParquet) {
+				return cli.Usagef("--columns needs --parquet")
+			}
 			var stdin io.Reader
 			if slices.Contains(args[1:], "-") {
 				source, err := hostio.OpenSource(cmd.Context(), "-", hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
@@ -125,6 +135,8 @@ func addImportFlags(c *cobra.Command, o *dataset.ImportOptions, from *sources, t
 	f.BoolVar(&o.KeepBroken, "keep-broken", false, "store files that the index finds broken, without samples, instead of refusing them")
 	f.BoolVar(&o.Decompress, "decompress", false, "store *.gz, *.zst, *.bz2 and *.xz files decompressed, without that suffix (default: as the base did)")
 	f.BoolVar(&o.LargeWindow, "large-window", false, "allow zstd and xz windows of up to 2 GiB, as zstd --long=31 writes; needs that much memory for two files")
+	f.BoolVar(&o.Parquet, "parquet", false, "store *.parquet files as JSONL, or as tar shards if they have binary columns; implies --index (default: as the base did)")
+	f.StringSliceVar(&o.Columns, "columns", nil, `with --parquet, read and keep only these top-level columns, or all for "" (default: as the base did)`)
 	f.BoolVar(&from.subdirs, "subdirs", false, "put each directory or archive in a directory named after it, without the archive's suffix")
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
@@ -217,6 +229,7 @@ func expandRange(arg string) (paths []string, _ error) {
 func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input, sources []string) error {
 	begun, progress := time.Now(), &importProgress{app: a}
 	o.Progress = progress.update
+	o.Unpacking = func(name string, bytes int64) { a.Status(fmt.Sprintf("unpacking %q: %s", name, sizeText(bytes))) }
 	var unmatched []string
 	o.Unmatched = func(pattern string) { unmatched = append(unmatched, pattern) }
 	var groups []dataset.FileGroup
@@ -238,6 +251,9 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	}
 	if unindexed > maxUnindexedNotes {
 		notes.Add(fmt.Sprintf("%s in all could not be indexed", count(unindexed, "file")))
+	}
+	if r.ColumnsDiffer {
+		notes.Add("--columns differs from that of " + o.Base + ", whose converted files keep their columns")
 	}
 	if r.Skipped > 0 {
 		notes.Add(fmt.Sprintf("skipped %s that a dataset cannot hold (devices, FIFOs or sockets)", count(r.Skipped, "file")))
@@ -271,6 +287,9 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 		}
 		if r.ExternalSymlinks > 0 {
 			fmt.Fprintf(w, "kept %s to paths outside the dataset\n", count(r.ExternalSymlinks, "symbolic link"))
+		}
+		if r.ConvertedFiles > 0 {
+			fmt.Fprintf(w, "converted %s\n", count(r.ConvertedFiles, "Parquet file"))
 		}
 		if r.SampleIndexVersion != 0 {
 			fmt.Fprintf(w, "indexed %s in %s; scanned %s\n", count(r.Samples, "sample"), sizeText(r.SampleIndexBytes), count(r.ScannedFiles, "file"))

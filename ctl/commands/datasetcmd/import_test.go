@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/parquet-go/parquet-go"
+
 	"strake/client"
 	"strake/client/filesys"
 )
@@ -53,6 +55,24 @@ func TestImportIndexesAndCorrectsFiles(t *testing.T) {
 		{"cat ds@v3 train/cat/1.jpg", "purr"},
 		{"import ds@v4 src --prefix ../x", `the prefix "../x" contains ".."`},
 		{"import ds@v4 --base ds@v1 --prefix x", "needs a source"},
+	})
+}
+
+func TestImportConvertsParquet(t *testing.T) {
+	setUp(t, nil)
+	type row struct{ Text, URL string }
+	dir := t.TempDir()
+	must(t, parquet.WriteFile(dir+"/a.parquet", []row{{"one", "u"}, {"two", "v"}}))
+	wantOutputs(t, [][2]string{
+		{"import p@v1 " + dir + " --index", "add --parquet"},
+		{"import p@v1 " + dir + " --columns Text", "exit 2"},
+		{"import p@v1 " + dir + " --parquet --columns URL,Text", "converted 1 Parquet file\nindexed 2 samples"},
+		{"cat p@v1 a.jsonl", `{"URL":"v","Text":"two"}`},
+		{"show p@v1", `--index --parquet --columns "URL,Text"`},
+		{"import p@v2 " + dir + " --base p@v1 -o json", `"converted_files": 1`},
+		{"import p@v3 " + dir + " --base p@v2 --columns ''", "--columns differs from that of p@v2"},
+		{"cat p@v3 a.jsonl", `{"Text":"one","URL":"u"}`},
+		{"import p@v4 " + dir + " --base p@v3 --parquet=false", "problem  .parquet"},
 	})
 }
 

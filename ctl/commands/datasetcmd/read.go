@@ -82,6 +82,12 @@ func flagsOf(o dataset.VersionOptions) (flags []string) {
 	if o.LargeWindow {
 		flags = append(flags, "--large-window")
 	}
+	if o.Parquet {
+		flags = append(flags, "--parquet")
+	}
+	if len(o.Columns) > 0 {
+		flags = append(flags, fmt.Sprintf("--columns %q", strings.Join(o.Columns, ",")))
+	}
 	return flags
 }
 

@@ -57,8 +57,11 @@ type Trailer struct {
 	Options Options
 }
 
-// MaxLinesBytes is the room for Options.Lines.
-const MaxLinesBytes = 3584
+// The room for Options.Lines and Options.Columns.
+const (
+	MaxLinesBytes   = 2560
+	MaxColumnsBytes = 1280
+)
 
 // Options are the options of an import that also apply to the versions that build on it.
 type Options struct {
@@ -68,6 +71,8 @@ type Options struct {
 	// not check the lines of JSON Lines.
 	Checked bool
 	Lines   [MaxLinesBytes]byte // patterns, each followed by a zero byte
+	Parquet bool
+	Columns [MaxColumnsBytes]byte // names, each followed by a zero byte
 }
 
 // Samples describes the index of samples, whose pages follow those of the index of files.

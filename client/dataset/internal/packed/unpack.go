@@ -3,129 +3,136 @@ package packed
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
-	"io/fs"
 	"os"
+	"sync"
+	"sync/atomic"
 
 	"strake/client/dataset/internal/extsort"
 	"strake/internal/errs"
 )
 
-// This file decompresses the files of an import. A tar header precedes a file's data and holds
-// its size, so each file is decompressed before it is stored: into a temporary file if it is small
+// This file unpacks the files of an import. A tar header precedes a file's data and holds
+// its size, so each file is unpacked before it is stored: into a temporary file if it is small
 // enough, and otherwise once to measure it and once more to store it.
 
 const bufferBytes = 256 << 10
 
-// UnpackSource returns a reader for the compressed bytes of a file, from its start.
-type UnpackSource func(context.Context) io.Reader
+// An Unpacker writes the content of a file, the same each time. Its errors and those of the writer have a kind.
+type Unpacker func(context.Context, io.Writer) error
 
-// Unpacked is a file that is being decompressed in the background. It must be closed.
+// Unpacked is a file that is being unpacked in the background. It must be closed.
 type Unpacked struct {
-	source UnpackSource
-	window Window
-	cancel context.CancelFunc
-	done   chan struct{}
+	unpack Unpacker
+	first  *spool // The first pass owns it, and err, until it closes measured.
+	err    error
 
-	// The goroutine owns these until it closes done.
-	spool *os.File // nil if the file is too large for it
-	size  int64
-	err   error
-
-	again *cancelableDecoder // the second pass over a large file
+	measured chan struct{}
+	stops    []func() // each ends a pass
+	passes   sync.WaitGroup
 }
 
-// Unpack begins to decompress a file. It calls source a second time only if the result has more
-// than spoolBytes, which is the most that it stores in tempDir.
-func Unpack(ctx context.Context, source UnpackSource, window Window, tempDir string, spoolBytes int64) *Unpacked {
+// Unpack begins to unpack a file. It calls unpack a second time only if the result has
+// spoolBytes or more, which is the most that it stores in tempDir.
+func Unpack(ctx context.Context, unpack Unpacker, tempDir string, spoolBytes int64) *Unpacked {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &Unpacked{source: source, window: window, cancel: cancel, done: make(chan struct{})}
-	go func() {
-		defer close(f.done)
-		f.err = f.measure(ctx, tempDir, spoolBytes)
-		if host := (*fs.PathError)(nil); errs.KindOf(f.err) == errs.Internal && errors.As(f.err, &host) {
-			f.err = &errs.Error{Op: "use a temporary file", Kind: errs.Unavailable, Cause: f.err,
-				Hint: "set TMPDIR to a writable directory with room for several decompressed files"}
+	f := &Unpacked{unpack: unpack, first: &spool{limit: spoolBytes, canceled: ctx.Err}, measured: make(chan struct{}), stops: []func(){cancel}}
+	f.passes.Go(func() {
+		defer close(f.measured)
+		f.first.file, f.err = extsort.TempFile(tempDir)
+		if f.err != nil {
+			f.err = TempFileError(f.err)
+			return
 		}
-	}()
+		f.err = unpack(ctx, f.first)
+	})
 	return f
 }
 
-func (f *Unpacked) measure(ctx context.Context, tempDir string, spoolBytes int64) error {
-	plain, err := f.newDecoder(ctx)
-	if err != nil {
-		return err
-	}
-	defer plain.Close()
-	if f.spool, err = extsort.TempFile(tempDir); err != nil {
-		return err
-	}
-	if f.size, err = io.Copy(f.spool, io.LimitReader(plain, spoolBytes)); err != nil || f.size < spoolBytes {
-		return err
-	}
-	f.spool.Close()
-	f.spool = nil
-	rest, err := io.Copy(io.Discard, plain)
-	f.size += rest
-	return err
-}
+// Measured is closed when the first pass has ended.
+func (f *Unpacked) Measured() <-chan struct{} { return f.measured }
 
-// Open waits until the file's size is known, and returns its content, which is valid until Close.
-func (f *Unpacked) Open(ctx context.Context) (_ io.Reader, size int64, err error) {
-	<-f.done
+// Size returns how many bytes the first pass has produced so far.
+func (f *Unpacked) Size() int64 { return f.first.size.Load() }
+
+// Open waits for the first pass, and returns the file's content, which is valid until Close.
+func (f *Unpacked) Open(ctx context.Context) (io.Reader, error) {
+	<-f.measured
 	switch {
 	case f.err != nil:
-		return nil, 0, f.err
-	case f.spool != nil:
-		return io.NewSectionReader(f.spool, 0, f.size), f.size, nil
+		return nil, f.err
+	case f.first.file != nil:
+		return io.NewSectionReader(f.first.file, 0, f.Size()), nil
 	}
-	f.again, err = f.newDecoder(ctx)
-	return f.again, f.size, err
+	ctx, cancel := context.WithCancel(ctx)
+	r, w := io.Pipe()
+	f.stops = append(f.stops, cancel, func() { r.Close() })
+	f.passes.Go(func() { w.CloseWithError(f.unpack(ctx, w)) })
+	return r, nil
 }
 
 // Close stops the work, and frees the temporary file.
 func (f *Unpacked) Close() {
-	f.cancel()
-	<-f.done
-	if f.spool != nil {
-		f.spool.Close()
+	for _, stop := range f.stops {
+		stop()
 	}
-	if f.again != nil {
-		f.again.Close()
+	f.passes.Wait()
+	if f.first.file != nil {
+		f.first.file.Close()
 	}
 }
 
-// cancelableDecoder is a decompressor that can be canceled, and whose errors have a kind.
-type cancelableDecoder struct {
-	io.ReadCloser
+// spool counts what is written to it, and keeps it in a file for as long as it is less than the limit.
+type spool struct {
+	file     *os.File // nil once the limit is reached
+	limit    int64
+	size     atomic.Int64
 	canceled func() error
 }
 
-func (f *Unpacked) newDecoder(ctx context.Context) (*cancelableDecoder, error) {
-	plain, err := Decompress(bufio.NewReaderSize(f.source(ctx), bufferBytes), f.window)
-	if err != nil {
-		return nil, explain(err)
-	}
-	if plain == nil {
-		return nil, errs.New(errs.InvalidArgument, "", "it is not compressed with gzip, zstd, bzip2 or xz, although its name says so").
-			WithHint("check that it was downloaded whole; rename it if it is already decompressed, or leave it out with --exclude")
-	}
-	return &cancelableDecoder{plain, ctx.Err}, nil
-}
-
-func (d *cancelableDecoder) Read(p []byte) (int, error) {
-	if err := d.canceled(); err != nil {
+func (s *spool) Write(p []byte) (int, error) {
+	if err := s.canceled(); err != nil {
 		return 0, err
 	}
-	n, err := d.ReadCloser.Read(p)
-	if err != nil && err != io.EOF {
-		err = explain(err)
+	size := s.size.Add(int64(len(p)))
+	if s.file != nil && size >= s.limit {
+		s.file.Close()
+		s.file = nil
 	}
-	return n, err
+	if s.file == nil {
+		return len(p), nil
+	}
+	n, err := s.file.Write(p)
+	return n, TempFileError(err)
 }
 
-// explain gives a decompressor's error a kind. The errors of an UnpackSource, and some of Decompress, already have one.
+// TempFileError gives a kind to an error of a temporary file. Other errors already have one.
+func TempFileError(err error) error {
+	if errs.KindOf(err) != errs.Internal {
+		return err
+	}
+	return &errs.Error{Op: "use a temporary file", Kind: errs.Unavailable, Cause: err,
+		Hint: "set TMPDIR to a writable directory with room for several unpacked files"}
+}
+
+// Decompressor returns the Unpacker of a compressed file. source returns a reader for the file, from its start.
+func Decompressor(source func(context.Context) io.Reader, window Window) Unpacker {
+	return func(ctx context.Context, w io.Writer) error {
+		plain, err := Decompress(bufio.NewReaderSize(source(ctx), bufferBytes), window)
+		if err != nil {
+			return explain(err)
+		}
+		if plain == nil {
+			return errs.New(errs.InvalidArgument, "", "it is not compressed with gzip, zstd, bzip2 or xz, although its name says so").
+				WithHint("check that it was downloaded whole; rename it if it is already decompressed, or leave it out with --exclude")
+		}
+		defer plain.Close()
+		_, err = io.CopyBuffer(w, plain, make([]byte, bufferBytes))
+		return explain(err)
+	}
+}
+
+// explain gives a decompressor's error a kind. The errors of a source, and some of Decompress, already have one.
 func explain(err error) error {
 	if errs.KindOf(err) != errs.Internal {
 		return err

@@ -23,9 +23,10 @@ func TestOnlyAFileThatExceedsTheSpoolIsReadTwice(t *testing.T) {
 			passes++
 			return bytes.NewReader(data)
 		}
-		f := Unpack(t.Context(), source, DefaultWindow, t.TempDir(), spoolBytes)
+		f := Unpack(t.Context(), Decompressor(source, DefaultWindow), t.TempDir(), spoolBytes)
 		defer f.Close()
-		r, size, err := f.Open(t.Context())
+		r, err := f.Open(t.Context())
+		size := f.Size()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,9 +35,9 @@ func TestOnlyAFileThatExceedsTheSpoolIsReadTwice(t *testing.T) {
 		}
 
 		data = data[:len(data)-1]
-		truncated := Unpack(t.Context(), source, DefaultWindow, t.TempDir(), spoolBytes)
+		truncated := Unpack(t.Context(), Decompressor(source, DefaultWindow), t.TempDir(), spoolBytes)
 		defer truncated.Close()
-		if _, _, err := truncated.Open(t.Context()); !errors.Is(err, errs.Corrupt) {
+		if _, err := truncated.Open(t.Context()); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("spool of %d: a truncated file gives %v", spoolBytes, err)
 		}
 	}

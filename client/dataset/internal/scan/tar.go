@@ -18,8 +18,8 @@ const (
 	MaxLinks = 128
 	// EmptyTarBytes is the size of a tar file without members, as tar and Python write it.
 	EmptyTarBytes = 10240
-	// maxFields is how many fields one sample may have.
-	maxFields = 1 << 16
+	// MaxFields is how many fields one sample may have.
+	MaxFields = 1 << 16
 	// rememberedMembers is how many members at the start of a tar the scan remembers. Only those can be
 	// link targets, and only they are checked for being separated from the rest of their sample.
 	rememberedMembers = 1 << 19
@@ -157,8 +157,8 @@ func (t *tarScan) member(h *tar.Header, whole, data Extent) error {
 }
 
 func (t *tarScan) checkLimits() error {
-	if len(t.fields) > maxFields || len(t.sample.Links) > MaxLinks {
-		return fmt.Errorf("its sample %.100q has more than %d files or %d links", t.key, maxFields, MaxLinks)
+	if len(t.fields) > MaxFields || len(t.sample.Links) > MaxLinks {
+		return fmt.Errorf("its sample %.100q has more than %d files or %d links", t.key, MaxFields, MaxLinks)
 	}
 	if t.sample.Size() > MaxSampleBytes {
 		return errTooLarge
