@@ -49,7 +49,9 @@ def _members(source: io.BufferedReader, name: str, wanted: Callable[[str], bool]
                     path = "/".join(part for part in member.name.split("/") if part not in ("", "."))
                     is_file = member.isreg() or member.islnk() or member.issym()
                     if is_file and not _METADATA.match(path) and wanted(path):
-                        if content := archive.extractfile(member):
+                        if member.isreg() and not member.issparse():
+                            yield path, _content(stream, member)
+                        elif content := archive.extractfile(member):
                             yield path, content.read()
         except (errors.Error, MemoryError):
             raise
@@ -58,6 +60,15 @@ def _members(source: io.BufferedReader, name: str, wanted: Callable[[str], bool]
             if not name.lower().endswith(ENDINGS):
                 hint += "; for lines of JSONL or text, import with --index and use strake.torch.Samples"
             raise errors.CorruptError(f"{name} is not a valid tar file: {error}", hint) from None
+
+
+def _content(stream: IO[bytes], member: tarfile.TarInfo) -> bytes:
+    """Return the bytes of a plain member. TarFile.extractfile would copy them twice more."""
+    stream.seek(member.offset_data)
+    data = stream.read(member.size)
+    if len(data) < member.size:
+        raise ValueError("it is truncated")
+    return data
 
 
 def _decompress(stream: io.BufferedReader, name: str) -> IO[bytes]:
