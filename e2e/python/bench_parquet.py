@@ -126,8 +126,8 @@ def main() -> None:
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--cases", nargs="+", choices=cases, default=list(cases))
-    parser.add_argument("--mib", type=positive, default=1024, help="decompressed size of the files of `speed`")
-    parser.add_argument("--files", type=positive, default=8)
+    parser.add_argument("--mib", type=positive, default=2048, help="decompressed size of the files of `speed`")
+    parser.add_argument("--files", type=positive, default=32)
     parser.add_argument("--large-mib", type=positive, default=4096, help="size of the file of `memory`")
     parser.add_argument("--rounds", type=positive, default=3)
     parser.add_argument("--tls", action="store_true")

@@ -27,8 +27,9 @@ func (f *File) Convert(ctx context.Context, to io.Writer) (err error) {
 	if f.schema.row.hasBinary {
 		c.rows.shard = &shard{members: map[string]bool{}}
 	}
+	chunks := fetcher{source: f.source}
 	for groups := f.groups; len(groups) > 0; {
-		fetched, err := fetch(ctx, f.source, groups)
+		fetched, err := chunks.fetch(ctx, groups)
 		if err != nil {
 			return err
 		}

@@ -27,17 +27,24 @@ type byteStream interface {
 	io.ByteReader
 }
 
-// fetch returns a stream for each chunk of the first row groups. It reads as many groups as fit in
-// readBytes. If the first does not fit, it returns streams that read that group as they go.
-func fetch(ctx context.Context, source Source, groups []rowGroup) ([][]byteStream, error) {
-	n := 0
-	for room := int64(readBytes); n < len(groups) && groups[n].length <= room; n++ {
-		room -= groups[n].length
+// fetcher reads the chunks of one conversion.
+type fetcher struct {
+	source Source
+	buf    []byte
+}
+
+// fetch returns a stream for each chunk of the first row groups, which is valid until the next call. It reads as
+// many groups as fit in readBytes. If the first does not fit, it returns streams that read that group as they go.
+func (f *fetcher) fetch(ctx context.Context, groups []rowGroup) ([][]byteStream, error) {
+	n, total := 0, int64(0)
+	for ; n < len(groups) && total+groups[n].length <= readBytes; n++ {
+		total += groups[n].length
 	}
 	if n == 0 {
-		return [][]byteStream{stream(ctx, source, groups[0])}, nil
+		return [][]byteStream{stream(ctx, f.source, groups[0])}, nil
 	}
-	return load(ctx, source, groups[:n])
+	f.buf = slices.Grow(f.buf[:0], int(total))
+	return load(ctx, f.source, groups[:n], f.buf[:total])
 }
 
 // stream gives each chunk a share of readBytes, in proportion to its length.
@@ -50,8 +57,8 @@ func stream(ctx context.Context, source Source, group rowGroup) (streams []byteS
 	return streams
 }
 
-// load reads row groups whole, with one request for each run of adjacent chunks.
-func load(ctx context.Context, source Source, groups []rowGroup) ([][]byteStream, error) {
+// load reads row groups whole into buf, with one request for each run of adjacent chunks.
+func load(ctx context.Context, source Source, groups []rowGroup, buf []byte) ([][]byteStream, error) {
 	type wanted struct {
 		chunk
 		stream *byteStream
@@ -74,12 +81,12 @@ func load(ctx context.Context, source Source, groups []rowGroup) ([][]byteStream
 		for ; n < len(chunks) && chunks[n].offset == end; n++ {
 			end += chunks[n].length
 		}
-		run := make([]byte, end-start)
+		run := buf[:end-start]
 		for _, c := range chunks[:n] {
 			*c.stream = bytes.NewReader(run[c.offset-start:][:c.length])
 		}
 		reads.Go(func() error { return source(ctx, run, start) })
-		chunks = chunks[n:]
+		chunks, buf = chunks[n:], buf[len(run):]
 	}
 	return streams, reads.Wait()
 }
