@@ -13,10 +13,11 @@ const writeBytes = 256 << 10
 
 // conversion is one pass over a file.
 type conversion struct {
-	to   io.Writer
-	rows rowWriter
-	out  []byte // whole rows that are not yet written
-	row  int64  // the number of the next row in the file
+	to      io.Writer
+	columns []*column // one for each of the schema's leaves
+	rows    rowWriter
+	out     []byte // whole rows that are not yet written
+	row     int64  // the number of the next row in the file
 }
 
 // Convert writes the converted file. Errors: Corrupt, InvalidArgument (a value without a form), TooLarge,
@@ -24,6 +25,9 @@ type conversion struct {
 func (f *File) Convert(ctx context.Context, to io.Writer) (err error) {
 	defer explain(&err)
 	c := &conversion{to: to, rows: rowWriter{schema: f.schema, cursors: make([]cursor, len(f.schema.leaves))}}
+	for _, leaf := range f.schema.leaves {
+		c.columns = append(c.columns, newColumn(leaf))
+	}
 	if f.schema.row.hasBinary {
 		c.rows.shard = &shard{members: map[string]bool{}}
 	}
@@ -48,8 +52,8 @@ func (f *File) Convert(ctx context.Context, to io.Writer) (err error) {
 
 func (c *conversion) writeRowGroup(ctx context.Context, group rowGroup, streams []byteStream) error {
 	for i, chunk := range group.chunks {
-		c.rows.cursors[i].pages = chunk.column.PagesFrom(newCheckedPages(chunk, streams[i]))
-		defer c.rows.cursors[i].close()
+		c.columns[i].begin(chunk, streams[i])
+		c.rows.cursors[i] = cursor{column: c.columns[i]}
 	}
 	for range group.rows {
 		out, err := c.rows.appendRow(c.out, c.row)

@@ -6,30 +6,40 @@ import (
 	pq "github.com/parquet-go/parquet-go"
 )
 
-// cursorValues is how many values a cursor takes from its page at once.
-const cursorValues = 256
-
-// cursor steps through the values and nulls of one column in a row group. A value's bytes are valid
+// cursor steps through the values and nulls of one column in a row group. A value is valid
 // until the next call of peek or take.
 type cursor struct {
-	pages  *pq.FilePages
-	page   pq.Page // nil before the first page
-	reader pq.ValueReader
-	unread []pq.Value // a part of buf
-	buf    [cursorValues]pq.Value
+	column *column
+	slot   int // how many values and nulls of the column's page have been read
+	stored int // how many of those are values
+	value  pq.Value
+	peeked bool // value is not yet consumed
 }
 
 // peek returns the next value, or nil at the end of the row group.
 func (c *cursor) peek() (*pq.Value, error) {
-	for len(c.unread) == 0 {
-		switch err := c.fill(); {
+	if c.peeked {
+		return &c.value, nil
+	}
+	column := c.column
+	for c.slot == column.slots {
+		switch err := column.nextPage(); {
 		case err == io.EOF:
 			return nil, nil
 		case err != nil:
 			return nil, withKind(err)
 		}
+		c.slot, c.stored = 0, 0
 	}
-	return &c.unread[0], nil
+	var v pq.Value
+	definition := column.definition.at(c.slot)
+	if definition == column.definition.highest {
+		v = column.value(c.stored)
+		c.stored++
+	}
+	c.value, c.peeked = v.Level(column.repetition.at(c.slot), definition, 0), true
+	c.slot++
+	return &c.value, nil
 }
 
 // take consumes the next value, which must have the levels that the other columns and the schema call for.
@@ -43,37 +53,6 @@ func (c *cursor) take(repetition, definition int) (*pq.Value, error) {
 	case v.RepetitionLevel() != repetition || v.DefinitionLevel() != definition:
 		return nil, damaged("the column's nulls and lists do not fit the row")
 	}
-	c.unread = c.unread[1:]
+	c.peeked = false
 	return v, nil
-}
-
-// fill reads more values, or else goes to the next page.
-func (c *cursor) fill() error {
-	if c.page != nil {
-		n, err := c.reader.ReadValues(c.buf[:])
-		c.unread = c.buf[:n]
-		if err != nil && err != io.EOF {
-			return err
-		}
-		if n > 0 {
-			return nil
-		}
-	}
-	pq.Release(c.page)
-	c.page = nil
-	page, err := c.pages.ReadPage()
-	if err != nil {
-		return err
-	}
-	c.page, c.reader = page, page.Values()
-	return nil
-}
-
-// close returns the cursor's buffers to parquet-go.
-func (c *cursor) close() {
-	pq.Release(c.page)
-	if c.pages != nil {
-		c.pages.Close()
-	}
-	c.pages, c.page, c.unread = nil, nil, nil
 }

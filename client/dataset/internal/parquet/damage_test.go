@@ -48,8 +48,8 @@ func editPages(t testing.TB, file []byte, edit func(h *format.PageHeader, body [
 	for _, group := range meta.RowGroups {
 		for i := range group.Columns {
 			column := &group.Columns[i].MetaData
-			c := takeChunk(column, nil)
-			column.DataPageOffset = int64(len(data))
+			c := chunkOf(column)
+			column.DataPageOffset, column.DictionaryPageOffset = int64(len(data)), 0
 			for r := bytes.NewReader(file[c.offset:][:c.length]); r.Len() > 0; {
 				var h format.PageHeader
 				must(t, thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(r)).Decode(&h))
@@ -88,7 +88,6 @@ func TestAFooterThatContradictsThePagesIsRefused(t *testing.T) {
 		{errs.Corrupt, "for 0 rows", func(m *footer) { m.NumRows, m.RowGroups[1].NumRows = 2, 0 }},
 		{errs.Corrupt, `row 4: column "List": the file is damaged: the column ends`, func(m *footer) { m.RowGroups[1].NumRows, last(m).MetaData.NumValues = 3, 3 }},
 		{errs.Corrupt, "outside the file", func(m *footer) { last(m).MetaData.TotalCompressedSize = 1 << 40 }},
-		{errs.InvalidArgument, "different codecs", func(m *footer) { last(m).MetaData.Codec = format.Snappy }},
 		{errs.InvalidArgument, "old codec LZ4", func(m *footer) { last(m).MetaData.Codec = format.Lz4 }},
 		{errs.InvalidArgument, "another file", func(m *footer) { last(m).FilePath = "b.parquet" }},
 		{errs.InvalidArgument, "occurs twice", func(m *footer) { m.Schema[2].Name = "List" }},
@@ -111,6 +110,7 @@ func TestSizesThatWouldExhaustMemoryAreRefused(t *testing.T) {
 	}{
 		{pq.Compression(&pq.Snappy), errs.TooLarge, "a page has", func(h *format.PageHeader, _ []byte) { h.UncompressedPageSize = maxPageBytes + 1 }},
 		{pq.Compression(&pq.Snappy), errs.Corrupt, "impossible", func(h *format.PageHeader, _ []byte) { h.DataPageHeader.V.NumValues = 1 << 30 }},
+		{pq.Compression(&pq.Snappy), errs.Corrupt, "claims", func(_ *format.PageHeader, body []byte) { copy(body, "\xff\xff\xff\xff\x07") }},
 		{pq.Compression(&pq.Lz4Raw), errs.Corrupt, "lz4", func(_ *format.PageHeader, body []byte) { body[0] = 0xff }},
 		{pq.Compression(&pq.Zstd), errs.Corrupt, "claims", func(_ *format.PageHeader, body []byte) { copy(body[4:], "\xc0\x00\x00\x00\x00\x00\x0f\x00\x00\x00") }},
 	} {

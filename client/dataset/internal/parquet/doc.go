@@ -1,11 +1,13 @@
 // Package parquet converts the rows of a Parquet file to JSON Lines, or to a WebDataset shard if
 // they have binary values. docs/guides/parquet.md specifies the form of each type.
 //
-// The library parquet-go decodes the footer and the pages. This package decides what to read,
-// assembles rows from the columns' values and levels, and writes them:
+// The library parquet-go decodes the footer, and has the codecs and the decoders of levels and values. Its
+// reader of pages is not used, because it fills up a page that has too few values from its buffers. This
+// package decides what to read, checks what the decoders return, assembles rows, and writes them:
 //
 //	fetch.go    reads the column chunks (rowgroups.go), in few and large requests
-//	pages.go    checks each page before parquet-go allocates memory for it
+//	pages.go    reads a chunk's pages, checks their sizes and checksums, and decompresses them
+//	column.go   divides a page into levels (levels.go) and values (values.go), which are decoded and counted
 //	cursor.go   steps through the values of one column
 //	rows.go     walks the schema (schema.go) for each row, and writes JSON (forms.go, text.go)
 //	shard.go    writes the members of a tar shard
@@ -20,6 +22,6 @@
 //     dictionary of each column. Nothing else grows with the file or its row groups.
 //   - I4: a panic of parquet-go becomes an error.
 //
-// I1 and I2 assume that the pages are intact or have checksums. If damage leaves a page with fewer numbers
-// than its levels call for, parquet-go fills in the rest from its buffer, and does not report that.
+// A page without a checksum may be damaged and still well-formed, as after a flipped bit in a value.
+// That cannot be noticed.
 package parquet

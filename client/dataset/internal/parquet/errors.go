@@ -7,6 +7,10 @@ func damaged(format string, args ...any) error {
 		WithHint("get an intact copy or leave it out with --exclude, and the import resumes")
 }
 
+func errFewValues(got, want int) error {
+	return damaged("a page has only %d of its %d values", got, want)
+}
+
 // unsupported returns the error for a column that may be valid, but cannot be converted.
 func unsupported(format string, args ...any) error {
 	return errs.New(errs.InvalidArgument, "", format, args...).

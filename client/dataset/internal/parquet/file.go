@@ -61,7 +61,7 @@ func Open(ctx context.Context, source Source, size int64, columns []string) (_ *
 	if err != nil {
 		return nil, err
 	}
-	// The pages are read through PagesFrom, so parquet-go needs to see only the footer.
+	// This package reads the pages, so parquet-go needs to see only the footer.
 	file, err := pq.OpenFile(footer, footer.Size(), pq.SkipMagicBytes(true), pq.SkipPageIndex(true), pq.SkipBloomFilters(true))
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ func formOf(t pq.Type, e *format.SchemaElement) (form, error) {
 	if _, isNull := e.LogicalType.Value.(*format.NullType); isNull {
 		return refuseValue, nil
 	}
-	// parquet-go decodes pages by the annotation, even if that does not fit what is stored.
+	// parquet-go derives a type from the annotation, even if that does not fit what is stored.
 	kind := pq.Kind(e.Type.V)
 	if t.Kind() != kind || kind == pq.FixedLenByteArray && t.Length() != int(e.TypeLength.V) {
 		return nil, unsupported("the type %v, stored as %v, is not supported", t, e.Type.V)

@@ -1,10 +1,13 @@
 package parquet
 
 import (
-	"bytes"
+	"hash/crc32"
 	"io"
+	"slices"
 
+	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
+	pq "github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 	"github.com/pierrec/lz4/v4"
@@ -17,114 +20,102 @@ const (
 	maxPageValues = 1 << 27
 )
 
-// checkedPages passes the pages of a column chunk on to parquet-go, and checks each one first. The library
-// trusts the sizes in a page, and running out of memory ends a process without a panic.
-type checkedPages struct {
+// pageReader reads the pages of a column chunk. It checks each size before memory is allocated for
+// it, because running out of memory ends a process without a panic.
+type pageReader struct {
 	chunk  chunk
 	stored byteStream
-	values int64 // how many values the remaining pages may have
-
-	page   io.Reader // the rest of the current page, with its header
-	offset int64     // how many bytes have been passed on
+	values int64 // how many values and nulls the remaining pages have
 }
 
-func newCheckedPages(chunk chunk, stored byteStream) *checkedPages {
-	return &checkedPages{chunk: chunk, stored: stored, values: chunk.values, page: bytes.NewReader(nil)}
+// pageBuffer holds a page, and is reused for later ones.
+type pageBuffer struct {
+	stored, plain []byte
 }
 
-// ReadAt implements io.ReaderAt for a reader that proceeds from offset 0 in order. parquet-go goes back
-// only to look for a dictionary that it has not seen.
-func (c *checkedPages) ReadAt(p []byte, offset int64) (n int, err error) {
-	if offset != c.offset {
-		return 0, damaged("a page needs a dictionary, and there is none")
+// readHeader returns the header of the next page, or io.EOF after the chunk's last value.
+func (r *pageReader) readHeader() (*format.PageHeader, error) {
+	if r.values == 0 {
+		return nil, io.EOF
 	}
-	for n < len(p) && err == nil {
-		var more int
-		more, err = c.page.Read(p[n:])
-		n += more
-		if err == io.EOF && c.values > 0 {
-			err = c.nextPage()
-		}
+	h := new(format.PageHeader)
+	if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(r.stored)).Decode(h); err != nil {
+		return nil, withKind(err)
 	}
-	c.offset += int64(n)
-	return n, err
-}
-
-func (c *checkedPages) nextPage() error {
-	var h format.PageHeader
-	protocol := new(thrift.CompactProtocol)
-	if err := thrift.NewDecoder(protocol.NewReader(c.stored)).Decode(&h); err != nil {
-		return withKind(err)
-	}
-	if err := c.checkHeader(&h); err != nil {
-		return err
-	}
-	body := io.LimitReader(c.stored, int64(h.CompressedPageSize))
-	start, err := c.checkCompressed(&h, body)
-	if err != nil {
-		return withKind(err)
-	}
-	header, err := thrift.Marshal(protocol, &h)
-	c.page = io.MultiReader(bytes.NewReader(header), bytes.NewReader(start), body)
-	return err
-}
-
-func (c *checkedPages) checkHeader(h *format.PageHeader) error {
-	stored, plain := int64(h.CompressedPageSize), int64(h.UncompressedPageSize)
-	var values int64
-	switch h.Type {
-	case format.DataPage:
-		values = int64(h.DataPageHeader.V.NumValues)
-	case format.DataPageV2:
-		values = int64(h.DataPageHeaderV2.V.NumValues)
-	}
-	entries := int64(h.DictionaryPageHeader.V.NumValues)
+	var values, entries int64
 	switch {
-	case stored < 0 || plain < 0 || stored > c.chunk.length || values < 0 || values > c.values || entries > 8*plain:
-		return damaged("the header of a page has impossible sizes")
-	case max(stored, plain) > maxPageBytes:
-		return tooLarge("a page", max(stored, plain), maxPageBytes).WithHint("write the file again with smaller row groups")
-	case max(values, entries) > maxPageValues:
-		return unsupported("a page has %d values, and the limit is %d", max(values, entries), maxPageValues)
+	case h.Type == format.DataPage && h.DataPageHeader.Valid:
+		values = int64(h.DataPageHeader.V.NumValues)
+	case h.Type == format.DataPageV2 && h.DataPageHeaderV2.Valid:
+		values = int64(h.DataPageHeaderV2.V.NumValues)
+	case h.Type == format.DictionaryPage && h.DictionaryPageHeader.Valid:
+		entries = int64(h.DictionaryPageHeader.V.NumValues)
+	default:
+		return nil, damaged("a page has neither values nor a dictionary")
 	}
-	c.values -= values
-	return nil
+	stored, plain := int64(h.CompressedPageSize), int64(h.UncompressedPageSize)
+	switch {
+	case min(stored, plain, values, entries) < 0 || stored > r.chunk.length || values > r.values || entries > 8*plain:
+		return nil, damaged("the header of a page has impossible sizes")
+	case max(stored, plain) > maxPageBytes:
+		return nil, tooLarge("a page", max(stored, plain), maxPageBytes).WithHint("write the file again with smaller row groups")
+	case max(values, entries) > maxPageValues:
+		return nil, unsupported("a page has %d values, and the limit is %d", max(values, entries), maxPageValues)
+	}
+	r.values -= values
+	return h, nil
 }
 
-// checkCompressed checks the compressed part of a page, and returns what it had to read of the body for that.
-func (c *checkedPages) checkCompressed(h *format.PageHeader, body io.Reader) (start []byte, _ error) {
-	var levels int64 // A page of version 2 begins with its levels, which are not compressed.
+// readBody reads the rest of a page into buf, and returns it decompressed. A page of version 2 begins with
+// its levels, which are never compressed and are returned apart.
+func (r *pageReader) readBody(h *format.PageHeader, buf *pageBuffer) (levels, data []byte, err error) {
+	buf.stored = resize(buf.stored, int(h.CompressedPageSize))
+	if _, err := io.ReadFull(r.stored, buf.stored); err != nil {
+		return nil, nil, withKind(err)
+	}
+	if h.CRC != 0 && uint32(h.CRC) != crc32.ChecksumIEEE(buf.stored) {
+		return nil, nil, damaged("a page does not match its checksum")
+	}
+	data = buf.stored
 	if h.Type == format.DataPageV2 {
 		v2 := &h.DataPageHeaderV2.V
-		levels = int64(v2.RepetitionLevelsByteLength) + int64(v2.DefinitionLevelsByteLength)
-		if levels < 0 || levels > int64(min(h.CompressedPageSize, h.UncompressedPageSize)) {
-			return nil, damaged("the levels of a page exceed it")
+		repetition, definition := int64(v2.RepetitionLevelsByteLength), int64(v2.DefinitionLevelsByteLength)
+		if min(repetition, definition) < 0 || repetition+definition > int64(min(h.CompressedPageSize, h.UncompressedPageSize)) {
+			return nil, nil, damaged("the levels of a page exceed it")
 		}
-		if levels == int64(h.CompressedPageSize) { // It has only nulls, and parquet-go would try to decompress no bytes.
-			v2.IsCompressed = thrift.New(false)
-		}
+		levels, data = data[:repetition+definition], data[repetition+definition:]
 		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
-			return nil, nil
+			return levels, data, nil
 		}
 	}
-	plainBytes := int64(h.UncompressedPageSize) - levels
-	switch c.chunk.codec {
-	case format.Lz4Raw: // After any error, parquet-go doubles its buffer and tries again, without end.
-		start = make([]byte, h.CompressedPageSize)
-		if _, err := io.ReadFull(body, start); err != nil {
-			return nil, err
-		}
-		_, err := lz4.UncompressBlock(start[levels:], make([]byte, plainBytes))
-		return start, err
-	case format.Zstd: // The decompressor allocates the size that the frame claims.
-		start = make([]byte, min(levels+zstd.HeaderMaxSize, int64(h.CompressedPageSize)))
-		if _, err := io.ReadFull(body, start); err != nil {
-			return nil, err
-		}
-		var frame zstd.Header
-		if frame.Decode(start[levels:]) == nil && frame.FrameContentSize > uint64(plainBytes) {
-			return nil, damaged("a page of %d bytes has compressed data that claims %d", plainBytes, frame.FrameContentSize)
-		}
+	if r.chunk.codec == format.Uncompressed || len(data) == 0 { // A page of nulls may have no compressed data.
+		return levels, data, nil
 	}
-	return start, nil
+	buf.plain, err = decompress(r.chunk.codec, resize(buf.plain, int(h.UncompressedPageSize)-len(levels)), data)
+	return levels, buf.plain, err
 }
+
+// decompress decompresses data into plain, which has the size that the page's header states.
+func decompress(codec format.CompressionCodec, plain, data []byte) ([]byte, error) {
+	var claimed uint64 // A decompressor allocates the size that the data claims, and reports invalid data itself.
+	switch codec {
+	case format.Lz4Raw: // After any error, parquet-go doubles its buffer and tries again, without end.
+		n, err := lz4.UncompressBlock(data, plain)
+		return plain[:n], err
+	case format.Snappy:
+		n, _ := snappy.DecodedLen(data)
+		claimed = uint64(n)
+	case format.Zstd:
+		var frame zstd.Header
+		if err := frame.Decode(data); err == nil {
+			claimed = frame.FrameContentSize
+		}
+	}
+	if claimed > uint64(len(plain)) {
+		return nil, damaged("a page of %d bytes has compressed data that claims %d", len(plain), claimed)
+	}
+	return pq.LookupCompressionCodec(codec).Decode(plain, data)
+}
+
+// resize returns n bytes of any content, in buf if they fit.
+func resize(buf []byte, n int) []byte { return slices.Grow(buf[:0], n)[:n] }

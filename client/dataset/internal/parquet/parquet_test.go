@@ -128,13 +128,17 @@ func TestRandomRowsKeepTheirValuesAndOrder(t *testing.T) {
 	}
 }
 
-// oneValue returns a file whose only column has one value.
-func oneValue(t *testing.T, column pq.Node, v any) []byte {
+// oneColumn returns a file whose only column is named v.
+func oneColumn(t *testing.T, column pq.Node, rows []pq.Row, options ...pq.WriterOption) []byte {
 	var file bytes.Buffer
-	w := pq.NewWriter(&file, pq.NewSchema("", pq.Group{"v": column}))
-	_, err := w.WriteRows([]pq.Row{{pq.ValueOf(v).Level(0, 0, 0)}})
+	w := pq.NewWriter(&file, append(options, pq.NewSchema("", pq.Group{"v": column}))...)
+	_, err := w.WriteRows(rows)
 	must(t, errors.Join(err, w.Close()))
 	return file.Bytes()
+}
+
+func oneValue(t *testing.T, column pq.Node, v any) []byte {
+	return oneColumn(t, column, []pq.Row{{pq.ValueOf(v).Level(0, 0, 0)}})
 }
 
 func TestEachScalarHasItsForm(t *testing.T) {

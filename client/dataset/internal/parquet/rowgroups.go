@@ -1,8 +1,6 @@
 package parquet
 
 import (
-	"math"
-
 	pq "github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
@@ -21,21 +19,20 @@ type chunk struct {
 	offset, length int64
 	values         int64 // including nulls
 	codec          format.CompressionCodec
-	column         *pq.FileColumnChunk
 }
 
 // rowGroupsOf locates the chunks of the leaves in a file of the given size, and checks what the footer says about them.
 func rowGroupsOf(file *pq.File, size int64, leaves []*pq.Column) (groups []rowGroup, _ error) {
 	var rows int64
-	for i, stored := range file.Metadata().RowGroups {
+	for _, stored := range file.Metadata().RowGroups {
 		group := rowGroup{rows: stored.NumRows}
 		if group.rows < 0 || group.rows > 0 && len(leaves) == 0 {
 			return nil, damaged("a row group claims %d rows in %d columns", group.rows, len(leaves))
 		}
 		for _, leaf := range leaves {
 			column := &stored.Columns[leaf.Index()]
-			c := takeChunk(&column.MetaData, file.RowGroups()[i].ColumnChunks()[leaf.Index()].(*pq.FileColumnChunk))
-			if err := c.check(leaf, column.FilePath, group.rows, size); err != nil {
+			c := chunkOf(&column.MetaData)
+			if err := c.check(column.FilePath, group.rows, size); err != nil {
 				return nil, errs.Wrap(err, "column %q", pathOf(leaf))
 			}
 			group.chunks, group.length = append(group.chunks, c), group.length+c.length
@@ -50,18 +47,15 @@ func rowGroupsOf(file *pq.File, size int64, leaves []*pq.Column) (groups []rowGr
 	return groups, nil
 }
 
-// takeChunk takes a chunk's place out of the metadata. parquet-go then reads from offset 0 of
-// the [checkedPages] that it is given, until they end.
-func takeChunk(meta *format.ColumnMetaData, column *pq.FileColumnChunk) chunk {
-	c := chunk{offset: meta.DataPageOffset, length: meta.TotalCompressedSize, values: meta.NumValues, codec: meta.Codec, column: column}
+func chunkOf(meta *format.ColumnMetaData) chunk {
+	c := chunk{offset: meta.DataPageOffset, length: meta.TotalCompressedSize, values: meta.NumValues, codec: meta.Codec}
 	if meta.DictionaryPageOffset > 0 {
 		c.offset = min(c.offset, meta.DictionaryPageOffset)
 	}
-	meta.DataPageOffset, meta.DictionaryPageOffset, meta.TotalCompressedSize = 0, 0, math.MaxInt64
 	return c
 }
 
-func (c chunk) check(leaf *pq.Column, otherFile string, rows, fileSize int64) error {
+func (c chunk) check(otherFile string, rows, fileSize int64) error {
 	switch {
 	case c.values < rows || rows == 0 && c.values > 0:
 		return damaged("it claims %d values for %d rows", c.values, rows)
@@ -73,8 +67,6 @@ func (c chunk) check(leaf *pq.Column, otherFile string, rows, fileSize int64) er
 		return damaged("its data lies outside the file")
 	case c.codec == format.Lz4 || c.codec == format.LZO:
 		return unsupported("the old codec %v is not supported", c.codec)
-	case c.codec != leaf.Compression().CompressionCodec(): // parquet-go would use the first for all.
-		return unsupported("its row groups have different codecs")
 	}
 	return nil
 }
