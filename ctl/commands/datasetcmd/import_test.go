@@ -1,6 +1,8 @@
 package datasetcmd
 
 import (
+	"bytes"
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -76,16 +78,21 @@ func TestImportConvertsParquet(t *testing.T) {
 	})
 }
 
+// createFileSystem creates and opens the file system "runs".
+func createFileSystem(t *testing.T) *filesys.FS {
+	shell(t, "strake fs create runs --size 64MiB --overcommit")
+	cell, err := client.Dial(t.Context(), client.Config{Addresses: os.Getenv("STRAKE_CELL")})
+	must(t, err)
+	t.Cleanup(func() { cell.Close() })
+	runs, err := filesys.Open(t.Context(), cell, "runs", filesys.Options{})
+	must(t, err)
+	t.Cleanup(func() { runs.Close(context.Background()) })
+	return runs
+}
+
 func TestImportReadsAFileSystem(t *testing.T) {
 	setUp(t, nil)
-	shell(t, "strake fs create runs --size 64MiB --overcommit")
-	ctx := t.Context()
-	cell, err := client.Dial(ctx, client.Config{Addresses: os.Getenv("STRAKE_CELL")})
-	must(t, err)
-	defer cell.Close()
-	runs, err := filesys.Open(ctx, cell, "runs", filesys.Options{})
-	must(t, err)
-	defer runs.Close(ctx)
+	ctx, runs := t.Context(), createFileSystem(t)
 	must(t, runs.MkdirAll(ctx, "final/empty", 0o755))
 	save := func(data string) {
 		f, err := runs.OpenFile(ctx, "final/model", os.O_WRONLY|os.O_CREATE, 0o600)
@@ -107,5 +114,38 @@ func TestImportReadsAFileSystem(t *testing.T) {
 		{"import m@v4 strakefs://runs/none -o json", `"not-found"`},
 		{"import m@v4 strakefs://none/final -o json", `"not-found"`},
 		{"import m@v4 strakefs:///final", "exit 2"},
+	})
+}
+
+func TestImportConvertsParquetFromAFileSystem(t *testing.T) {
+	setUp(t, nil)
+	ctx, runs := t.Context(), createFileSystem(t)
+	must(t, runs.MkdirAll(ctx, "web", 0o755))
+	type row struct{ Text, URL string }
+	save := func(name string, cutBytes int, rows ...row) {
+		var file bytes.Buffer
+		must(t, parquet.Write(&file, rows, parquet.MaxRowsPerRowGroup(2)))
+		f, err := runs.OpenFile(ctx, name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		must(t, err)
+		_, err = f.WriteAt(ctx, file.Bytes()[:file.Len()-cutBytes], 0)
+		must(t, err)
+		must(t, f.Close(ctx))
+	}
+	// The first row group is too large to be read at once.
+	save("web/a.parquet", 0, row{strings.Repeat("x", 9<<20), "u"}, row{"two", "v"}, row{"three", "w"})
+	save("web/b.parquet", 0, row{"old", "x"})
+	shell(t, "strake snapshot create runs@s1")
+	save("web/b.parquet", 0, row{"new", "y"})
+	save("web/cut.parquet", 1, row{"cut", "z"})
+	wantOutputs(t, [][2]string{
+		{"import p@v1 strakefs://runs@s1/web --index", "add --parquet"},
+		{"import p@v1 strakefs://runs@s1/web --parquet", "converted 2 Parquet files\nindexed 4 samples"},
+		{"cat p@v1 a.jsonl | tr -s x", `{"Text":"x","URL":"u"}` + "\n" + `{"Text":"two","URL":"v"}` + "\n" + `{"Text":"three","URL":"w"}`},
+		{"cat p@v1 b.jsonl", `{"Text":"old","URL":"x"}`},
+		{"import p@v2 strakefs://runs/web/b.parquet --base p@v1", "0 files added, 1 replaced"},
+		{"cat p@v2 b.jsonl", `{"Text":"new","URL":"y"}`},
+		{"import urls@v1 strakefs://runs/web --parquet --columns URL", `"cut.parquet": it is truncated`},
+		{"import urls@v1 strakefs://runs/web --parquet --columns URL --exclude cut.parquet", "indexed 4 samples"},
+		{"cat urls@v1 a.jsonl", `{"URL":"u"}` + "\n" + `{"URL":"v"}` + "\n" + `{"URL":"w"}`},
 	})
 }
