@@ -43,8 +43,8 @@ func (f *fetcher) fetch(ctx context.Context, groups []rowGroup) ([][]byteStream,
 	if n == 0 {
 		return [][]byteStream{stream(ctx, f.source, groups[0])}, nil
 	}
-	f.buf = slices.Grow(f.buf[:0], int(total))
-	return load(ctx, f.source, groups[:n], f.buf[:total])
+	f.buf = resize(f.buf, int(total))
+	return load(ctx, f.source, groups[:n], f.buf)
 }
 
 // stream gives each chunk a share of readBytes, in proportion to its length.
@@ -83,7 +83,7 @@ func load(ctx context.Context, source Source, groups []rowGroup, buf []byte) ([]
 		}
 		run := buf[:end-start]
 		for _, c := range chunks[:n] {
-			*c.stream = bytes.NewReader(run[c.offset-start:][:c.length])
+			*c.stream = bytes.NewBuffer(run[c.offset-start:][:c.length])
 		}
 		reads.Go(func() error { return source(ctx, run, start) })
 		chunks, buf = chunks[n:], buf[len(run):]

@@ -1,9 +1,9 @@
 package parquet
 
 import (
+	"bytes"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
@@ -66,17 +66,16 @@ func (r *pageReader) readHeader() (*format.PageHeader, error) {
 	return h, nil
 }
 
-// readBody reads the rest of a page into buf, and returns it decompressed. A page of version 2 begins with
+// readBody reads the rest of a page, and returns it decompressed. A page of version 2 begins with
 // its levels, which are never compressed and are returned apart.
 func (r *pageReader) readBody(h *format.PageHeader, buf *pageBuffer) (levels, data []byte, err error) {
-	buf.stored = resize(buf.stored, int(h.CompressedPageSize))
-	if _, err := io.ReadFull(r.stored, buf.stored); err != nil {
+	data, err = r.next(int(h.CompressedPageSize), buf)
+	if err != nil {
 		return nil, nil, withKind(err)
 	}
-	if h.CRC != 0 && uint32(h.CRC) != crc32.ChecksumIEEE(buf.stored) {
+	if h.CRC != 0 && uint32(h.CRC) != crc32.ChecksumIEEE(data) {
 		return nil, nil, damaged("a page does not match its checksum")
 	}
-	data = buf.stored
 	if h.Type == format.DataPageV2 {
 		v2 := &h.DataPageHeaderV2.V
 		repetition, definition := int64(v2.RepetitionLevelsByteLength), int64(v2.DefinitionLevelsByteLength)
@@ -93,6 +92,16 @@ func (r *pageReader) readBody(h *format.PageHeader, buf *pageBuffer) (levels, da
 	}
 	buf.plain, err = decompress(r.chunk.codec, resize(buf.plain, int(h.UncompressedPageSize)-len(levels)), data)
 	return levels, buf.plain, err
+}
+
+// next returns the next n bytes of the chunk. It copies them to buf unless the whole chunk is in memory.
+func (r *pageReader) next(n int, buf *pageBuffer) ([]byte, error) {
+	if loaded, ok := r.stored.(*bytes.Buffer); ok && n <= loaded.Len() {
+		return loaded.Next(n), nil
+	}
+	buf.stored = resize(buf.stored, n)
+	_, err := io.ReadFull(r.stored, buf.stored)
+	return buf.stored, err
 }
 
 // decompress decompresses data into plain, which has the size that the page's header states.
@@ -117,5 +126,11 @@ func decompress(codec format.CompressionCodec, plain, data []byte) ([]byte, erro
 	return pq.LookupCompressionCodec(codec).Decode(plain, data)
 }
 
-// resize returns n bytes of any content, in buf if they fit.
-func resize(buf []byte, n int) []byte { return slices.Grow(buf[:0], n)[:n] }
+// resize returns n bytes of any content, in buf if they fit. A new buffer has room to spare, because the
+// next page or row group is often slightly larger.
+func resize(buf []byte, n int) []byte {
+	if n > cap(buf) {
+		return make([]byte, n, n+n/8)
+	}
+	return buf[:n]
+}
