@@ -97,7 +97,7 @@ func (x *exclusions) noteKept(name string, isDir bool) {
 func (x *exclusions) check() error {
 	const pathsHint = "patterns have no braces, and apply to paths in the dataset, not on this machine; correct it, and the import resumes"
 	if unmatched := x.remove.Unmatched(); len(unmatched) > 0 {
-		return errs.New(errs.InvalidArgument, "", "--remove matched nothing in the base for %q", unmatched[0]).WithHint(pathsHint)
+		return errs.New(errs.InvalidArgument, "", "--remove matched nothing in the base for %q", unmatched[0]).WithHint("%s%s", pathsHint, renamedHint(unmatched[0]))
 	}
 	for _, r := range x.rules {
 		switch {
@@ -108,7 +108,7 @@ func (x *exclusions) check() error {
 		case r.missed != "":
 			return errs.New(errs.InvalidArgument, "", "--exclude %q does not match %s, which has another path in the dataset", r.text, quote(r.missed)).WithHint(pathsHint)
 		case !x.hasInputs:
-			return errs.New(errs.InvalidArgument, "", "--exclude matched nothing in the base for %q", r.text).WithHint(pathsHint)
+			return errs.New(errs.InvalidArgument, "", "--exclude matched nothing in the base for %q", r.text).WithHint("%s%s", pathsHint, renamedHint(r.text))
 		}
 	}
 	return nil

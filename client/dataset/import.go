@@ -214,7 +214,7 @@ func Import(ctx context.Context, cell *client.Cell, name string, o ImportOptions
 		err = &errs.Error{Kind: errs.KindOf(ctx.Err()), Cause: ctx.Err(), Hint: "run the same import again to resume it"}
 	case errs.KindOf(err) == errs.Internal && errors.As(err, &host): // errors of inputs have a kind
 		err = &errs.Error{Op: "use a temporary file", Kind: errs.KindOf(hostError(err)), Cause: err,
-			Hint: "set TMPDIR to a writable directory with about 200 bytes free for each file, and 8 for each sample"}
+			Hint: "set TMPDIR to a writable directory with about 200 bytes free for each file, 8 for each sample, and 4 GiB for --decompress or --parquet"}
 	}
 	return ImportResult{}, errs.Wrap(err, "import %s", name)
 }

@@ -107,7 +107,7 @@ func (x *indexer) inBase(ctx context.Context, name string) (samples.File, error)
 // thousands of small files may wait in the copier.
 func (x *indexer) scan(it item, kind scan.Kind) observer {
 	var s *samples.FileScan
-	name, size, left := it.name, it.Size, it.Size
+	name, size, left, fromBase := it.name, it.Size, it.Size, it.fromBase
 	mayBeBroken := it.fromBase || x.o.KeepBroken || scan.IsHidden(name) // The base's files are already stored.
 	return func(part []byte) error {
 		if s == nil {
@@ -122,6 +122,9 @@ func (x *indexer) scan(it item, kind scan.Kind) observer {
 		if err == nil && broken && !mayBeBroken {
 			return x.refused.add(errs.New(errs.Corrupt, "", "%s is broken: %s", quote(name), f.Problem).
 				WithHint("correct broken files or leave them out with --exclude, and the import resumes; --keep-broken stores them without samples"))
+		}
+		if err == nil && s.HasParquet && !fromBase && !x.o.KeepParquet {
+			return x.refused.add(errParquetInShard(name))
 		}
 		x.account(name, size, f)
 		return err

@@ -37,6 +37,11 @@ func errNeedsParquet(name string) error {
 		WithHint("add --parquet to convert such files, or --parquet=false to store them as they are, without samples")
 }
 
+func errParquetInShard(name string) error {
+	return errs.New(errs.InvalidArgument, "", "%s has Parquet files, each of which would be one sample, because a tar file is stored whole", quote(name)).
+		WithHint("to convert their rows, unpack it or pass it on standard input, with --parquet; --parquet=false stores it as a shard")
+}
+
 // convert starts to convert an entry that concerns Parquet. A later call, or storeUnpacked, stores it.
 func (im *importer) convert(ctx context.Context, it item) error {
 	switch {
@@ -110,4 +115,12 @@ func (im *importer) replaceInBase(ctx context.Context, name, stored string) erro
 // convertedNames returns the names that a Parquet file may get.
 func convertedNames(name string) []string {
 	return []string{parquet.Rename(name, parquet.LinesSuffix), parquet.Rename(name, parquet.ShardSuffix)}
+}
+
+// renamedHint returns what to add to the hint for a pattern that has matched no file of a dataset.
+func renamedHint(pattern string) string {
+	if !parquet.Match(pattern) {
+		return ""
+	}
+	return "; --parquet has renamed its files to *" + parquet.LinesSuffix + " or *" + parquet.ShardSuffix
 }

@@ -202,3 +202,24 @@ func TestALinkWithTheNameOfAParquetFileIsNotPassedOver(t *testing.T) {
 	importWith(t, cell, "ds@v1", ImportOptions{Parquet: true, Dereference: true, Exclude: []string{"blobs"}}, Path(dir))
 	wantFiles(t, cell, "ds@v1", "a.jsonl other.jsonl", `{"text":"a","n":1} {}`)
 }
+
+func TestParquetFilesInAShardDoNotBecomeSamplesByMistake(t *testing.T) {
+	cell := startCell(t)
+	dir := tree{"web.tar": string(tree{"README.md": "text", "data/a.PARQUET": parquetOf(t, textRow{"a", 1})}.tar(t))}.dir(t)
+	for _, in := range []Input{Path(dir), Path(filepath.Join(dir, "web.tar"))} {
+		for _, o := range []ImportOptions{{Parquet: true}, {Index: true}} {
+			_, err := Import(t.Context(), cell, "ds@v1", o, in)
+			wantError(t, err, client.ErrInvalidArgument, `"web.tar" has Parquet files`)
+		}
+	}
+	importWith(t, cell, "ds@v1", ImportOptions{Index: true, KeepParquet: true}, Path(dir))
+}
+
+func TestAPatternForAConvertedFileIsToldItsNewName(t *testing.T) {
+	cell := startCell(t)
+	importWith(t, cell, "ds@v1", ImportOptions{Parquet: true}, Path(tree{"a.parquet": parquetOf(t, textRow{"a", 1})}.dir(t)))
+	_, err := Import(t.Context(), cell, "ds@v2", ImportOptions{Base: "ds@v1", Remove: []string{"a.parquet"}})
+	if hint := errs.HintOf(err); !strings.Contains(hint, "*.jsonl") {
+		t.Errorf("the hint of %q is %q", err, hint)
+	}
+}

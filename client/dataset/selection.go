@@ -71,7 +71,7 @@ func (d *Dataset) checkIndexed() error {
 	name := cmp.Or(d.name, "NAME@TAG")
 	volume, _, _ := strings.Cut(name, "@")
 	return d.errorf(errs.InvalidArgument, "it has no index of samples").
-		WithHint("`strake dataset import %s@NEW --base %s --index` makes a version with one, and copies no data", volume, name)
+		WithHint("`strake dataset import %s@NEW --base %s --index` makes a version with one, and copies no data; for Parquet files, use --parquet instead", volume, name)
 }
 
 // selector turns patterns into Samples.
@@ -139,7 +139,7 @@ func (s *selector) addPattern(ctx context.Context, pattern string) error {
 			return err
 		}
 		if s.matches == 0 {
-			return s.errorf(errs.NotFound, "%s selects no file", quote(pattern)).WithHint("`strake dataset ls` lists the files")
+			return s.errorf(errs.NotFound, "%s selects no file", quote(pattern)).WithHint("`strake dataset ls` lists the files%s", renamedHint(pattern))
 		}
 		if s.problemCount > 0 {
 			return s.errProblems()

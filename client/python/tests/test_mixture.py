@@ -291,7 +291,7 @@ def test_bad_sources_are_named(sources, text):
     ({"weights": {"a": 0, "none": 0}}, "all weights are 0"), ({"weights": {"a": 1}}, "'none' has no weight"),
     ({"weights": {"a": 1, "nome": 0}}, "'nome' in weights is not a source"), ({"weights": [1, 0]}, "not a dict"),
     ({"weights": {"a": 1, "none": 1}}, "'none' has no samples"), ({"restart": "ab"}, "'ab' in restart"),
-    *(({"num_samples": bad}, "not an integer from 1 to") for bad in (0, -1, 1e3, 2**48 + 1)),
+    *(({"num_samples": bad}, "not an integer from 1 to") for bad in (0, -1, 2.5, 2**48 + 1)),
     ({"dataset": range(3)}, "not a Mixture"), ({"num_replicas": 2, "rank": 2}, "rank 2"),
 ])
 def test_bad_arguments_are_named(arguments, text):
@@ -306,3 +306,7 @@ def test_bad_arguments_are_named(arguments, text):
 def test_an_epoch_outside_the_order_is_refused(epoch):
     with pytest.raises(strake.InvalidArgumentError, match=f"epoch {epoch} is outside"):
         sampler_of().set_epoch(epoch)
+
+
+def test_num_samples_may_be_written_with_an_exponent():
+    assert len(MixtureSampler(Mixture({"a": range(10)}), {"a": 1}, num_samples=1e3)) == 1000

@@ -85,6 +85,8 @@ func (b *block) flush() {
 
 // FileScan records the samples of a file whose bytes are passed to Feed.
 type FileScan struct {
+	HasParquet bool // see scan.Sample
+
 	writer  *Writer
 	name    string
 	scanner *scan.Scanner
@@ -97,6 +99,7 @@ type FileScan struct {
 func (w *Writer) Scan(name string, kind scan.Kind) *FileScan {
 	s := &FileScan{writer: w, name: name, file: File{Kind: kind}, block: block{sorter: w.collected, key: name + runsSuffix}}
 	s.scanner = scan.New(kind, func(sample scan.Sample) {
+		s.HasParquet = s.HasParquet || sample.HasParquet
 		s.run.add(sample)
 		if s.run.full() {
 			s.endRun()

@@ -40,6 +40,8 @@ type Sample struct {
 	Extent
 	// Links has the data of each field that is a link to another member, in the order of the fields.
 	Links []Extent
+	// HasParquet says that a member is a Parquet file. The index does not record that.
+	HasParquet bool
 }
 
 // ErrDocument is the result for a file of the kind JSON that is one document, and not JSON Lines.

@@ -149,6 +149,7 @@ func (t *tarScan) member(h *tar.Header, whole, data Extent) error {
 		t.seen[t.hash(key)], t.seen[pair] = true, true
 	}
 	t.fields[field] = true
+	t.sample.HasParquet = t.sample.HasParquet || strings.EqualFold(path.Ext(h.Name), ".parquet")
 	t.sample.Length = whole.Offset + whole.Length - t.sample.Offset
 	if isLink(h) {
 		t.sample.Links = append(t.sample.Links, data)

@@ -48,6 +48,8 @@ class MixtureSampler(DistributedSampler):
                 f"the dataset is of type {type(dataset).__name__}, and not a Mixture",
                 "give the sampler the Mixture itself, also if the loader reads a wrapper of it",
             )
+        if isinstance(num_samples, float) and num_samples.is_integer():  # such as 1e9
+            num_samples = int(num_samples)
         if not isinstance(num_samples, numbers.Integral) or not 0 < num_samples <= MAX_POSITIONS:
             raise errors.InvalidArgumentError(f"num_samples={num_samples!r} is not an integer from 1 to 2^48")
         self._spans: dict[str, range] = dataset._spans()
