@@ -18,6 +18,7 @@ import resource
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -119,7 +120,7 @@ def bench_memory(source: Path, options: argparse.Namespace, one_group: bool) -> 
 
 
 def main() -> None:
-    cases = {
+    cases: dict[str, Callable[[Path, argparse.Namespace], object]] = {
         "speed": bench_speed,
         "memory": functools.partial(bench_memory, one_group=False),
         "memory-one-group": functools.partial(bench_memory, one_group=True),

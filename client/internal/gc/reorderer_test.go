@@ -56,7 +56,10 @@ func readTwice(t *testing.T, o reader.Reorderer, window int) bool {
 		place := extent.Place{Segment: 1, Offset: layout.ShardOffset((blocks - i) * layout.BlockSize)}
 		pieces[i] = reader.Piece{Extent: extent.Extent{Range: layout.Range{Start: r.Start + layout.BlockNumber(i), Count: 1}, Place: place}, At: i * layout.BlockSize}
 	}
-	offered := o.Found(t.Context(), r, pieces, true) || o.Found(t.Context(), r, pieces, true)
+	if o.Found(t.Context(), r, pieces, true) {
+		t.Fatal("the first read was offered")
+	}
+	offered := o.Found(t.Context(), r, pieces, true)
 	if offered {
 		o.Store(r, pieces, new(buffer.Pool).Get(blocks*layout.BlockSize))
 	}

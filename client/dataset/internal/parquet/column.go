@@ -7,6 +7,11 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
+// oldDictionary is what writers of format version 1 call the encoding of both a dictionary and its indices.
+//
+//lint:ignore SA1019 Their files must still be read.
+const oldDictionary = format.PlainDictionary
+
 // column holds the dictionary and the current data page of one leaf. Its buffers serve every row group.
 type column struct {
 	stored pq.Type
@@ -66,7 +71,7 @@ func (c *column) readDictionary(h *format.PageHeader) error {
 	switch {
 	case c.entries > 0:
 		return damaged("the column has two dictionaries in one row group")
-	case header.Encoding != format.Plain && header.Encoding != format.PlainDictionary:
+	case header.Encoding != format.Plain && header.Encoding != oldDictionary:
 		return unsupported("a dictionary with the encoding %v is not supported", header.Encoding)
 	}
 	_, data, err := c.pages.readBody(h, &page.buf)
@@ -119,7 +124,7 @@ func (c *column) decodeValues(e format.Encoding, data []byte) (err error) {
 		n = bytes.Count(c.definition.decoded, []byte{byte(c.definition.highest)})
 	}
 	c.indices = nil
-	if e == format.RLEDictionary || e == format.PlainDictionary {
+	if e == format.RLEDictionary || e == oldDictionary {
 		c.indices, err = c.data.decoder.indices(data, n, c.entries)
 	} else {
 		c.data.values, err = c.data.decoder.values(c.stored, e, data, n)
