@@ -27,11 +27,16 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 	}
 	shared, err := f.isSharedMemory(ctx, h.name)
 	h.sharedMemory.Store(shared)
+	h.fallback = shared && f.refusals.take(h) && !h.Writable()
 	switch {
 	case err != nil || !h.Writable(): // Copies and backups may read it.
 		return err
 	case shared:
-		return f.openSharedMemory(ctx, h)
+		err := f.openSharedMemory(ctx, h)
+		if err != nil {
+			f.refusals.add(h)
+		}
+		return err
 	}
 	lockFile := f.openLMDBLock(h.name)
 	if lockFile == nil {
@@ -117,8 +122,12 @@ func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.
 }
 
 // guardLocking refuses locks on shared memory that another node uses. SQLite reads the file if it
-// cannot open it for writing, but not without a lock.
+// cannot open it for writing, but not without a lock. That lock is refused even if the other node has finished
+// meanwhile, because the program would be left with a connection that can never write.
 func (f *fileSystem) guardLocking(ctx context.Context, h *handle) error {
+	if h.fallback {
+		return syscall.ENOLCK
+	}
 	if !h.sharedMemory.Load() || h.Holds(locks.Whole(locks.OneNode, h.number, true)) {
 		return nil
 	}

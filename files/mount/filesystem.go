@@ -68,6 +68,7 @@ type fileSystem struct {
 	inodes        *inodes
 	restarts      *reopen.Table
 	lastLookups   reopen.LastLookups[entryName]
+	refusals      refusals
 	writeBackRoom *semaphore.Weighted // in bytes
 	expirations   *task.Semaphore     // counts the tasks that make the kernel drop names
 	regrouping    *task.Semaphore     // held from the check of a group's quota until the group has the file

@@ -27,6 +27,8 @@ type handle struct {
 	direct bool
 	// sharedMemory says that it is a database's shared-memory file: see databases.go.
 	sharedMemory atomic.Bool
+	// fallback says that it was opened for reading right after that file was refused for writing.
+	fallback bool
 	// revision is the inode's revision at the time of the open.
 	revision coherence.Revision
 

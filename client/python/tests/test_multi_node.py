@@ -1,5 +1,7 @@
 """Unchanged multi-node code on two mounts of one file system, with several processes on each."""
 
+import errno
+import fcntl
 import hashlib
 import http.server
 import logging
@@ -214,6 +216,22 @@ def test_sqlite_in_wal_mode_is_refused_on_a_second_node(nodes):
     transfer(second, 1, 0)
     second.close()
     check_steps(f"{nodes[0]}/wal.db", 3)
+
+
+def test_a_refused_writer_does_not_get_shared_memory_for_reading_only(nodes):
+    """SQLite opens the file for reading after a refusal. With a lock, it would keep a connection that cannot write."""
+    first, second = (f"{here}/wal.db-shm" for here in nodes)
+    create_steps(f"{nodes[0]}/wal.db", "delete")
+    with open(first, "w+b"), pytest.raises(OSError) as refusal:
+        open(second, "r+b")
+    assert refusal.value.errno == errno.EBUSY
+    with open(second, "rb") as fallback:
+        subprocess.run([sys.executable, "-c", f"open({second!r}, 'r+b')"], check=True)  # waits until it is free
+        with pytest.raises(OSError) as refusal:
+            fcntl.lockf(fallback, fcntl.LOCK_SH)
+    assert refusal.value.errno == errno.ENOLCK
+    with open(second, "rb") as reader:
+        fcntl.lockf(reader, fcntl.LOCK_SH)
 
 
 def test_sqlite_in_wal_mode_keeps_every_commit_that_it_allows(nodes):
