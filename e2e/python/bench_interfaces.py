@@ -11,6 +11,7 @@ import functools
 import io
 import itertools
 import json
+import mmap
 import os
 import re
 import signal
@@ -36,6 +37,7 @@ FILE_SYSTEM, RUN, DISK = "fs", "run", f"interfaces-{os.getpid()}"
 WEIGHTS = "model.safetensors"
 SHARD_COUNT = 4
 SETTLE_SECONDS = 1  # for the servers to delete what the previous row has written
+SPARE_BYTES = 512 * MIB  # what a row may use beside one copy of its data
 LIBRARY = "Go library"
 
 Top = Callable[[], contextlib.AbstractContextManager[Path]]  # gives a mounted directory
@@ -257,11 +259,19 @@ class Bench:
         yield Row("write-large", "dataset import", line(lambda n: ["dataset", "import", n, files]), self.new_dataset)
 
 
-def measure(row: Row) -> tuple[float, float]:
+def touch_memory(size: int) -> None:
+    """Use and free some memory. A virtual machine's host takes idle pages away, and then charges for their first use."""
+    with mmap.mmap(-1, size, mmap.MAP_PRIVATE) as memory:
+        memory.madvise(mmap.MADV_HUGEPAGE)
+        memory[::mmap.PAGESIZE] = bytes(size // mmap.PAGESIZE)
+
+
+def measure(row: Row, size: int) -> tuple[float, float]:
     """Return a row's MiB a second, and its CPU seconds for each GiB."""
     if interrupted.is_set():
         sys.exit("interrupted")
     with row.target() as name, row.runner(row.workload, name) as work:
+        touch_memory(size + SPARE_BYTES)
         cpu, began = busy_seconds(), time.perf_counter()
         moved, counted = work()
         mib, seconds, cpu = moved / MIB, counted or time.perf_counter() - began, busy_seconds() - cpu
@@ -293,7 +303,7 @@ def measure_size(mib: int, options: argparse.Namespace) -> list[Result]:
         chosen = [row for row in every if re.search(options.rows, f"{row.workload}, {row.interface}")]
         workloads = {row.workload for row in chosen}
         rows = [row for row in every if row in chosen or row.interface == LIBRARY and row.workload in workloads]
-        rounds = [[measure(row) for row in rows] for _ in range(options.rounds)]
+        rounds = [[measure(row, bench.size) for row in rows] for _ in range(options.rounds)]
     medians = [[statistics.median(figures) for figures in zip(*runs)] for runs in zip(*rounds)]
     library = {row.workload: figures for row, figures in zip(rows, medians) if row.interface == LIBRARY}
     return [
