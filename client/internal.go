@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/client/internal/session"
 	"strake/files"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/proto/pb"
 	"strake/proto/transport"
@@ -48,6 +50,20 @@ func (c *Cell) Internal() InternalCell { return InternalCell{c} }
 // Leader returns the connection to the metadata leader. Calls on it follow a change of leader, and return typed errors.
 func (i InternalCell) Leader() grpc.ClientConnInterface { return i.cell.session.Conn.Leader() }
 
+// Session returns the session with the metadata service.
+func (i InternalCell) Session() *session.Session { return i.cell.session }
+
+// Credentials returns the client's certificate and CAs, or nil without TLS.
+func (i InternalCell) Credentials() *identity.Credentials { return i.cell.cfg.Credentials.loaded() }
+
+// TagID returns the ID of an open tag, or 0 for a volume or a snapshot that is no tag.
+func (i InternalCell) TagID(v *Volume) SnapshotID {
+	if v.h.Snapshot.GetKind() != "tag" {
+		return 0
+	}
+	return SnapshotID(v.h.Snapshot.GetId())
+}
+
 // Traffic counts the traffic on the data connections.
 func (i InternalCell) Traffic() transport.Counters { return i.cell.transport.Counters() }
 
@@ -72,8 +88,9 @@ func (i InternalCell) Collect(ctx context.Context, id VolumeID) (moved, garbage 
 }
 
 // DigestTag is like Cell.DigestTag, but does not read the parts of the tag that it shares with earlier ones.
+// It also reports its progress and the leaves to the leader.
 func (i InternalCell) DigestTag(ctx context.Context, id SnapshotID) error {
 	tags := i.cell.tags()
-	tags.Leaves = pb.NewLeafHashesClient(i.Leader())
+	tags.Leaves, tags.Peers = pb.NewLeafHashesClient(i.Leader()), pb.NewPeersClient(i.Leader())
 	return tags.Record(ctx, uint64(id))
 }

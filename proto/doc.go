@@ -7,6 +7,7 @@
 //	stripe          the stripe header, which has the same encoding on the wire and on disk
 //	blocksum        the checksums and hashes of blocks
 //	agent           the protocol of a node's agent, and its Go client
+//	peertree        which agents may supply a tag to which
 //	linkprobe       the probes with which servers test the network between them
 //	tlsconn         TLS for data connections
 //	token, trust    block tokens, and the renewal of certificates

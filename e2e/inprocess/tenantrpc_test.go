@@ -86,7 +86,7 @@ var (
 		bytes ops ttl_ms left_ms stall_ns bound dry_run unshare failed revocations certificate secret public_keys public_key replaces user ca_key
 		reserve_space reserve space copies needed garbage reclaimable write_limit waiting shortage snapshots_stamp volume_stamp
 		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms
-		follows_compaction wide times_calls p99_ns timely late host flush partial weaken_clones`)
+		follows_compaction wide times_calls p99_ns timely late host flush partial weaken_clones address complete ticket leave wants_proof wait`)
 )
 
 // fill sets the naming fields of a request, each from the objects that pick returns for it. It
@@ -115,7 +115,7 @@ func (r *rawClient) value(f protoreflect.FieldDescriptor, o objects) protoreflec
 	r.commands++
 	values := map[protoreflect.Kind]map[protoreflect.Name]any{
 		protoreflect.StringKind: {"tenant": o.tenant, "to_tenant": o.tenant, "with": o.tenant, "name": o.name, "volume": o.name, "snapshot": o.name,
-			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training", "release": version.Release},
+			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "address": "node:1", "class": "training", "release": version.Release},
 		protoreflect.Uint64Kind: {"id": o.id, "volume": o.id, "volumes": o.id, "snapshot": o.id, "origin": o.id, "tag": o.id, "session": o.session,
 			"ids": o.segment, "segment": o.segment, "segments": o.segment, "retired": o.segment, "retired_map": o.segment, "released": o.segment, "unused": o.segment,
 			"settled": o.segment, "command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},

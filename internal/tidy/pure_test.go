@@ -12,7 +12,9 @@ var cores = []string{
 	"internal/errs", "internal/layout", "internal/qos", "internal/readahead", "internal/retention", "internal/version",
 	"internal/space/backpressure", "internal/space/collect", "internal/space/fit", "internal/space/govern",
 
-	"proto/blocksum", "proto/frame", "proto/stripe",
+	"proto/blocksum", "proto/frame", "proto/peertree", "proto/stripe",
+
+	"node/peers/route",
 
 	"files/changefeed", "files/coherence", "files/lapse", "files/namecache", "files/namelease", "files/pagemerge",
 	"files/quota", "files/redo", "files/node/blockmap", "files/node/leasetime",

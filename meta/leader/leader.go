@@ -19,6 +19,7 @@ import (
 	"strake/meta/fleet"
 	"strake/meta/fleet/links"
 	"strake/meta/fleet/readiness"
+	"strake/meta/peers"
 	"strake/meta/qos/objective"
 	"strake/meta/qos/share"
 	"strake/meta/repair"
@@ -69,6 +70,8 @@ type Leader struct {
 	Rebuilder  *repair.Rebuilder
 	Shares     *share.Controller
 	Objectives *objective.Service
+	Peers      peers.Members
+	Leaves     peers.Leaves
 	EventLog   eventlog.Log
 	endangered atomic.Bool   // at the last scan, a server was in maintenance and some segment had no redundancy
 	Relocated  atomic.Uint64 // bytes that garbage collection has moved at this server's request
@@ -118,6 +121,11 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
 	l.Shares = share.New(store, l.Alive)
 	l.Objectives = objective.New(store, &l.EventLog)
+	l.Peers.Alive = func(id layout.SessionID) bool {
+		_, exists := store.View().Session(id)
+		return exists
+	}
+	l.Leaves.Runtime, l.Leaves.View, l.Leaves.Wake = rt, store.View, l.Wake
 	store.Caused = func(ctx context.Context, r state.Result) {
 		if caller := identity.FromContext(ctx); caller.Name != "" && caller.Role&identity.Servers == 0 {
 			l.EventLog.Attribute(r.Index, len(r.Events), caller.String())
@@ -147,6 +155,8 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	l.Rebuilder.Meter.Begin()
 	l.Shares.Begin()
 	l.Objectives.Begin()
+	l.Peers.Begin(term, l.rt.Now())
+	l.Leaves.Begin()
 	for _, srv := range view.Servers() {
 		if !srv.Up {
 			l.noteDown(srv.ID)

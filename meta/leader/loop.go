@@ -70,6 +70,9 @@ func (l *Leader) run(ctx context.Context) {
 		for _, t := range l.Planner.Plan(view) {
 			spawn(func() { l.runTask(ctx, t) })
 		}
+		for _, listing := range l.Leaves.Due() {
+			spawn(func() { l.listLeaves(ctx, listing) })
+		}
 		if task.WaitFor(ctx, l.rt, l.wake, next.Sub(l.rt.Now())) {
 			_ = l.rt.Sleep(ctx, minInterval) // the loop checks ctx
 		}

@@ -2,10 +2,12 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/peers"
 	"strake/meta/repair/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -107,8 +109,22 @@ func digestTimeout(size uint64) time.Duration {
 	return time.Hour + time.Duration(min(size/slowestDigest, longest))*time.Second
 }
 
+// listLeaves has a tag's digest computed once more, for the sake of its leaves. Each attempt uses another chunk server.
+func (l *Leader) listLeaves(ctx context.Context, listing peers.Listing) {
+	servers := slices.DeleteFunc(slices.Clone(l.Store.View().Servers()), func(srv state.Server) bool { return !l.TakesWork(&srv) })
+	if len(servers) == 0 {
+		l.Leaves.Ended(listing.Tag, errs.New(errs.Unavailable, "", "no chunk server is up"))
+		return
+	}
+	server := servers[(uint64(listing.Tag)+uint64(listing.Failures))%uint64(len(servers))]
+	if err := l.digest(ctx, reconcile.Digest{Snapshot: listing.Tag, Server: server.ID}); err != nil && ctx.Err() == nil {
+		l.log.Warn("task failed", "task", "list leaves", "err", err)
+	}
+}
+
 // digest has a chunk server compute a tag's digest, and waits.
-func (l *Leader) digest(ctx context.Context, t reconcile.Digest) error {
+func (l *Leader) digest(ctx context.Context, t reconcile.Digest) (err error) {
+	defer func() { l.Leaves.Ended(t.Snapshot, err) }()
 	c, err := l.Chunks.Chunk(l.Store.View(), t.Server)
 	if err != nil {
 		return err

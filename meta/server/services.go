@@ -39,4 +39,5 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 		issuer.Credentials = s.opts.Pool.Policy().Credentials
 	}
 	pb.RegisterTokensServer(to, issuer)
+	pb.RegisterPeersServer(to, peerService{s: s, tokens: issuer})
 }

@@ -40,19 +40,36 @@ func (i *tokenIssuer) GetTokens(ctx context.Context, r *pb.GetTokensRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	signer, expires := i.Credentials.Certificate(), time.Now().Add(token.Lifetime)
 	for _, c := range allClaims(view, tenancy.Of(ctx), r) {
 		if caller.ReadOnly {
 			c.WriteEpoch = 0
 		}
-		c.Cell, c.Holder, c.Expires = view.Cell().ID, token.Holder(caller), expires
-		signed, err := token.Sign(c, signer)
+		signed, err := i.sign(view, caller, c)
 		if err != nil {
 			return nil, err
 		}
 		reply.Tokens = append(reply.Tokens, signed)
 	}
 	return reply, nil
+}
+
+// proof returns a token that allows reads up to a tag, which the caller may open. Agents accept it for that tag alone.
+func (i *tokenIssuer) proof(ctx context.Context, view *state.View, tag *state.Frozen) ([]byte, error) {
+	caller, tenant := identity.FromContext(ctx), tenancy.Of(ctx)
+	if i.Credentials == nil || caller.Role == identity.Insecure {
+		return nil, nil
+	}
+	rights, allowed := tenancy.Access(view, tenant, tag.Volume)
+	if !allowed {
+		return nil, tenancy.ErrNoTag(uint64(tag.ID))
+	}
+	rights.Upto = tag
+	return i.sign(view, caller, readClaims(tenant, tag.Volume, rights))
+}
+
+func (i *tokenIssuer) sign(view *state.View, holder identity.Identity, c token.Claims) ([]byte, error) {
+	c.Cell, c.Holder, c.Expires = view.Cell().ID, token.Holder(holder), time.Now().Add(token.Lifetime)
+	return token.Sign(c, i.Credentials.Certificate())
 }
 
 // allClaims returns what a tenant may do with the requested volumes and their ancestors. An
@@ -66,13 +83,7 @@ func allClaims(view *state.View, tenant string, r *pb.GetTokensRequest) (list []
 			if !allowed {
 				break
 			}
-			c := token.Claims{Volume: v.ID, Classes: rights.Classes}
-			if tenant != "" {
-				c.Tenant = layout.TenantOf(tenant)
-			}
-			if f := rights.Upto; f != nil {
-				c.Limit = token.Limit{Snapshot: f.ID, Seq: f.Seq, Segment: max(f.Last, f.LastCopy)}
-			}
+			c := readClaims(tenant, v.ID, rights)
 			if rights.Write && v.Holder != 0 && v.Holder == layout.SessionID(r.GetSession()) {
 				c.WriteEpoch = v.Epoch
 			}
@@ -80,6 +91,17 @@ func allClaims(view *state.View, tenant string, r *pb.GetTokensRequest) (list []
 		}
 	}
 	return list
+}
+
+func readClaims(tenant string, volume layout.VolumeID, rights tenancy.Rights) token.Claims {
+	c := token.Claims{Volume: volume, Classes: rights.Classes}
+	if tenant != "" {
+		c.Tenant = layout.TenantOf(tenant)
+	}
+	if f := rights.Upto; f != nil {
+		c.Limit = token.Limit{Snapshot: f.ID, Seq: f.Seq, Segment: max(f.Last, f.LastCopy)}
+	}
+	return c
 }
 
 func parent(view *state.View, v *state.Volume) (state.Volume, bool) {

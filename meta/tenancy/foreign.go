@@ -87,7 +87,7 @@ func (c *call) sharedTagByDigest(r *pb.GetSnapshotRequest) error {
 
 func (c *call) openSnapshot(r *pb.OpenSnapshotRequest) error {
 	if r.Id != 0 {
-		if f, ok := c.view.SnapshotByID(layout.SnapshotID(r.Id)); !ok || !c.owns(f.Volume) && !sharedWith(c.view, c.tenant, &f) {
+		if !c.mayOpen(r.Id) {
 			return errs.New(errs.NotFound, "", "there is no snapshot %d", r.Id).WithHint("`strake snapshot ls` lists them")
 		}
 		return nil
@@ -98,6 +98,23 @@ func (c *call) openSnapshot(r *pb.OpenSnapshotRequest) error {
 	f, err := c.sharedTag(r.Tenant, r.Volume, r.Name)
 	r.Id = uint64(f.ID)
 	return err
+}
+
+func (c *call) mayOpen(snapshot uint64) bool {
+	f, ok := c.view.SnapshotByID(layout.SnapshotID(snapshot))
+	return ok && (c.owns(f.Volume) || sharedWith(c.view, c.tenant, &f))
+}
+
+func (c *call) readTag(id uint64) error {
+	if !c.mayOpen(id) {
+		return ErrNoTag(id)
+	}
+	return nil
+}
+
+// ErrNoTag is the error for the ID of a tag that does not exist, or that the caller may not read.
+func ErrNoTag(id uint64) error {
+	return errs.New(errs.NotFound, "", "there is no tag %d", id).WithHint("`strake tag ls` lists them")
 }
 
 func (c *call) cloneVolume(r *pb.CloneVolumeRequest) error {

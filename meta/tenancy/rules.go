@@ -61,6 +61,10 @@ func byRequest(c *call, request proto.Message) error {
 		return c.setVolumeQoS(r)
 	case *pb.GetVolumeSharesRequest:
 		return c.getVolumeShares(r)
+	case *pb.GetTagLeavesRequest:
+		return c.readTag(r.Snapshot)
+	case *pb.AnnounceRequest:
+		return c.readTag(r.Snapshot)
 	case *pb.StagingRequest:
 		return c.stageTag(r)
 	}

@@ -138,6 +138,10 @@ var methods = map[string]Policy{
 	"Operations/MayStop":        {meta, admins, Refused, reading},
 	"Operations/PauseRackMoves": {meta, admins, Refused, audited},
 
+	"Peers/Announce":        {meta, users, ByRequest | OwnSession, reading},
+	"Peers/GetTagLeaves":    {meta, users, ByRequest, reading},
+	"Peers/ReportTagLeaves": {meta, chunk, Refused, routine},
+
 	"Space/GetCellSettings":         {meta, users, Allowed, reading},
 	"Space/GetImportAdmission":      {meta, users, OwnVolume, reading},
 	"Space/GetSnapshotMap":          {meta, users, OwnVolume, reading},

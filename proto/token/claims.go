@@ -24,7 +24,7 @@ type Claims struct {
 	// WriteEpoch allows appends, syncs and fences up to this epoch. 0 allows none.
 	WriteEpoch layout.Epoch
 	// Limit hides what the volume has written since a snapshot. It is zero in the tokens of
-	// the volume's own tenant.
+	// the volume's own tenant, except in those that an agent shows to its peers.
 	Limit Limit
 	// Tenant is the tenant that the I/O is accounted to. 0 lets a holder that serves all tenants choose.
 	Tenant layout.TenantID

@@ -21,7 +21,7 @@ func setUp(t *testing.T, off time.Duration) (*Conn, []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Conn{Peer: Peer{Holder: "c"}, Verifier: &Verifier{Cell: 1, Credentials: meta}}, signed
+	return &Conn{Peer: Peer{Holder: "c"}, Verifier: &Verifier{token.Verifier{Cell: 1, Credentials: meta}}}, signed
 }
 
 // check checks a request that names no shard.

@@ -19,28 +19,33 @@ const scanBytes = scanAhead * scanPiece
 
 // hashLeaves computes the digests of a snapshot. It updates the cache as it goes, so that an
 // interrupted computation is not lost.
-func hashLeaves(ctx context.Context, v Volume, cache *leafCache) (*digests, error) {
+func hashLeaves(ctx context.Context, v Volume, cache *leafCache, report *reporter) (*digests, error) {
 	var ranges []layout.Range
 	if err := eachLeaf(ctx, v, func(blocks layout.Range) { ranges = append(ranges, blocks) }); err != nil {
 		return nil, err
 	}
-	all := &digests{}
+	report.begin(ctx, ranges)
+	all, listed := &digests{}, &pb.TagLeaves{}
 	for batch := range slices.Chunk(ranges, pb.MaxLeaves) {
-		leaves, err := hashBatch(ctx, v, batch, cache)
+		leaves, err := hashBatch(ctx, v, batch, cache, report)
 		if err != nil {
 			return nil, err
 		}
-		for _, leaf := range leaves {
+		for i, leaf := range leaves {
 			all.v1.AddLeaf([sha256.Size]byte(leaf.HashV1), leaf.BlocksV1)
 			all.v2.AddLeaf([sha256.Size]byte(leaf.HashV2), leaf.BlocksV2)
+			if leaf.BlocksV2 > 0 {
+				listed.Numbers, listed.Hashes = append(listed.Numbers, leafNumber(batch[i])), append(listed.Hashes, leaf.HashV2...)
+			}
 		}
 	}
+	report.finish(ctx, listed)
 	return all, nil
 }
 
 // hashBatch returns the hashes of some leaves. It reads and hashes the uncached leaves in parallel, on as
 // many cores as the process's memory budget allows.
-func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache) ([]*pb.Leaf, error) {
+func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache, report *reporter) ([]*pb.Leaf, error) {
 	keys := make([]*pb.LeafKey, len(batch))
 	for i, blocks := range batch {
 		extents, err := v.Lookup(ctx, blocks)
@@ -60,10 +65,15 @@ func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafC
 		leaf := known[leafNumber(blocks)]
 		if leaf == nil {
 			leaf = &pb.Leaf{Key: keys[i]}
-			group.Go(func() error { return hashLeaf(groupCtx, v, blocks, leaf) })
+			group.Go(func() error {
+				defer report.advance(groupCtx, blocks.Count)
+				return hashLeaf(groupCtx, v, blocks, leaf)
+			})
 			if keys[i] != nil {
 				fresh = append(fresh, leaf)
 			}
+		} else {
+			report.advance(ctx, blocks.Count)
 		}
 		leaves = append(leaves, leaf)
 	}

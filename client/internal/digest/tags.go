@@ -32,6 +32,8 @@ type Tags struct {
 	Headers Headers
 	// Leaves, if not nil, lets Record skip the leaves that were hashed before. Verify never uses it.
 	Leaves pb.LeafHashesClient
+	// Peers, if not nil, gets the progress of Record, and the leaves.
+	Peers pb.PeersClient
 	// Open opens a snapshot or tag. Class 0 is the volume's default.
 	Open func(ctx context.Context, id uint64, class layout.Class) (Volume, error)
 }
@@ -43,7 +45,7 @@ func (t Tags) Record(ctx context.Context, id uint64) error {
 		return errs.Wrap(err, "open tag %d", id)
 	}
 	defer v.Close()
-	d, err := hashLeaves(ctx, v, &leafCache{t.Leaves, id})
+	d, err := hashLeaves(ctx, v, &leafCache{t.Leaves, id}, &reporter{leader: t.Peers, rt: t.Session.RT, tag: id})
 	if err != nil {
 		return errs.Wrap(err, "compute the digest of %s", v.Name())
 	}
