@@ -23,7 +23,7 @@ import (
 )
 
 // packages are the folders of the .proto files. A file may import one from any of them.
-var packages = []string{"proto/pb", "proto/filespb"}
+var packages = []string{"proto/pb", "proto/filespb", "proto/agent/peerpb"}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")

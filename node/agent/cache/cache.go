@@ -44,8 +44,9 @@ type Cache struct {
 	table
 	policy
 	pins        map[string]Pin
-	fillBytes   int        // in fills that have not finished
-	fillDone    *sync.Cond // signals that fillBytes dropped
+	claims      map[int32]claim // by slot, for those that a Stage uses
+	fillBytes   int             // in fills that have not finished
+	fillDone    *sync.Cond      // signals that fillBytes dropped
 	stats       Stats
 	readErrors  int       // consecutive failed reads
 	readsResume time.Time // reads are suspended until then
@@ -67,7 +68,8 @@ func Open(dir vfs.FS, size int64, log *slog.Logger) (_ *Cache, err error) {
 	if size < MinBytes || size > MaxBytes {
 		return nil, errs.New(errs.InvalidArgument, "", "a cache must have between 1 MiB and 64 TiB, not %d bytes", size).WithHint("set --cache-size")
 	}
-	c := &Cache{fs: dir, log: log, table: newTable(int32(size / SlotSize)), fills: make(chan *Fill, maxFillBytes/minFillCharge), pins: map[string]Pin{}}
+	c := &Cache{fs: dir, log: log, table: newTable(int32(size / SlotSize)), fills: make(chan *Fill, maxFillBytes/minFillCharge), pins: map[string]Pin{},
+		claims: map[int32]claim{}}
 	c.fillDone = sync.NewCond(&c.mu)
 	c.policy.init(len(c.slots), time.Now())
 	if c.lock, err = dir.Lock("lock"); err != nil {

@@ -14,12 +14,14 @@
 // Invariants:
 //
 //	C1  A read returns a block only if it matches its checksum, which also covers the
-//	    block's identity. Nothing but the pins is ever synced: whatever a crash loses,
+//	    block's identity. Cached data is not synced: whatever a crash loses,
 //	    tears or reorders is a miss.
 //	C2  A slot is not reassigned while a read or a fill uses it, nor while it is pinned.
 //	C3  Reads never wait for a fill, and wait for a disk that hangs no longer than diskTimeout.
 //	    No disk error reaches an application.
 //	C4  A read waits behind only a bounded number of bytes of each other tenant and class.
+//	C5  A block that was written through a Stage is in neither the slot table nor the index
+//	    file before it is published. Only Peek with that stage can read it, and no fill writes it.
 //
 // policy.go describes what is admitted once the cache is full.
 //

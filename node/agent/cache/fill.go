@@ -55,25 +55,40 @@ func (f *Fill) withBuffer() *Fill {
 // counts neither a hit nor a miss. It returns no fill if s is cached.
 //
 // Errors: Unavailable while the disk is failing, Overloaded while too many fills are in
-// progress, NoSpace if all slots are pinned or in use.
+// progress or a Stage has claimed s, NoSpace if all slots are pinned or in use.
 func (c *Cache) Prefetch(snapshot uint64, s Span) (*Fill, error) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch i, cached := c.locate(snapshot, s, now, true); {
-	case now.Before(c.fillsResume):
-		return nil, diskFailed(c.problem)
-	case cached:
-		return nil, nil
-	case !c.mayFill(now):
-		return nil, errs.New(errs.Overloaded, "", "the cache disk is busy").WithHint("try again")
-	case i == noSlot:
-		return nil, errs.New(errs.NoSpace, "", "the whole cache is pinned or in use").WithHint("`strake cache show` lists the pins")
-	default:
-		f := c.beginFill(i, s).withBuffer()
-		f.done = make(chan error, 1)
-		return f, nil
+	i, cached, err := c.locateForPrefetch(snapshot, s, now)
+	if cached || err != nil {
+		return nil, err
 	}
+	f := c.beginFill(i, s).withBuffer()
+	f.done = make(chan error, 1)
+	return f, nil
+}
+
+// locateForPrefetch returns the slot of s, and fails unless s is cached or may be written. The caller holds c.mu.
+func (c *Cache) locateForPrefetch(snapshot uint64, s Span, now time.Time) (i int32, cached bool, err error) {
+	i, cached = c.locate(snapshot, s, now, true)
+	switch {
+	case now.Before(c.fillsResume):
+		err = diskFailed(c.problem)
+	case cached:
+	case !c.mayFill(now) || c.claimed(i, s):
+		err = errBusy()
+	case i == noSlot:
+		err = errs.New(errs.NoSpace, "", "the whole cache is pinned or in use").WithHint("`strake cache show` lists the pins")
+	}
+	return i, cached, err
+}
+
+// claimed reports whether a Stage has claimed a part of s in slot i. The caller holds c.mu.
+func (c *Cache) claimed(i int32, s Span) bool { return c.claims[i].blocks&s.touched() != 0 }
+
+func errBusy() error {
+	return errs.New(errs.Overloaded, "", "the cache disk is busy").WithHint("try again")
 }
 
 func diskFailed(err error) error {
@@ -119,30 +134,31 @@ func (f *Fill) write() error {
 	if _, err := c.index.WriteAt(checksums(f.Span, f.Buf), checksumOffset(f.slot, f.Span)); err != nil {
 		return err
 	}
-	header := &c.headers[int(f.slot)%len(c.headers)]
+	return c.addValid(f.slot, f.Span.Key, f.Span.touched())
+}
+
+// addValid makes blocks of slot i visible, and writes the slot's header. The caller is a user of the slot.
+func (c *Cache) addValid(i int32, key Key, added blocks) error {
+	header := &c.headers[int(i)%len(c.headers)]
 	header.Lock()
 	defer header.Unlock()
 	c.mu.Lock()
-	valid := c.slots[f.slot].valid | f.Span.touched()
-	c.setValid(f.slot, valid)
+	valid := c.slots[i].valid | added
+	c.setValid(i, valid)
 	c.mu.Unlock()
-	_, err := c.index.WriteAt(encodeHeader(f.Span.Key, valid), recordOffset(f.slot))
+	_, err := c.index.WriteAt(encodeHeader(key, valid), recordOffset(i))
 	return err
 }
 
 func (f *Fill) finish(err error) {
 	c := f.cache
 	c.buffers.put(f.pooled)
+	err = c.failedWrite(err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots[f.slot].users--
 	c.fillBytes -= f.charge()
 	c.fillDone.Broadcast()
-	if err != nil {
-		c.stats.DiskErrors++
-		c.suspend(err, false)
-		err = diskFailed(err)
-	}
 	if f.done != nil {
 		f.done <- err
 	}

@@ -33,6 +33,8 @@ type limiter struct {
 	flowQueues  map[flow]*flowQueue // for the flows that have reads, and for the most recent flow
 	latest      flow
 	sharedUntil time.Time
+	lastRead    time.Time           // of any flow
+	spare       *semaphore.Weighted // for the reads of takeSpare
 }
 
 // flowQueue holds one flow's reads.
@@ -63,10 +65,28 @@ func (t *limiter) release(own diskSlot) {
 	t.leave(own)
 }
 
+// takeSpare is take for a read that yields to all flows. It does not lower their limits, and for sharedFor after a
+// read of theirs, only one such read is at the disk. Unless it fails, releaseSpare must follow.
+func (t *limiter) takeSpare(ctx context.Context, bytes int) (charge int64, err error) {
+	charge = int64(max(bytes, minReadCharge))
+	t.mu.Lock()
+	if t.spare == nil {
+		t.spare = semaphore.NewWeighted(exclusiveBytes)
+	}
+	if time.Since(t.lastRead) < sharedFor {
+		charge = exclusiveBytes
+	}
+	t.mu.Unlock()
+	return charge, t.spare.Acquire(ctx, charge)
+}
+
+func (t *limiter) releaseSpare(charge int64) { t.spare.Release(charge) }
+
 func (t *limiter) join(f flow, bytes int) diskSlot {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.lastRead = now
 	if t.flowQueues == nil {
 		t.flowQueues, t.latest = map[flow]*flowQueue{}, f
 	}

@@ -31,7 +31,7 @@ func (c *Cache) Lookup(snapshot uint64, s Span) (cached bool, fill *Fill) {
 		return true, nil
 	}
 	c.stats.MissBytes += int64(s.Len())
-	if i != noSlot && c.mayFill(now) {
+	if i != noSlot && c.mayFill(now) && !c.claimed(i, s) {
 		fill = c.beginFill(i, s)
 	}
 	c.mu.Unlock()
@@ -58,6 +58,14 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 	return i, c.slots[i].valid&s.touched() == s.touched()
 }
 
+// Has reports whether s is cached. It does not count as a read.
+func (c *Cache) Has(s Span) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i, ok := c.byKey[s.Key]
+	return ok && c.slots[i].valid&s.touched() == s.touched()
+}
+
 // Read copies s to dst for a reader of some class, and reports whether it could. If not, dst is unchanged.
 func (c *Cache) Read(ctx context.Context, class string, s Span, dst []byte) bool {
 	permit, err := c.limiter.take(ctx, flow{s.Cell, class}, s.Len()) // Readers share the cache's drive fairly.
@@ -78,18 +86,19 @@ func (c *Cache) Read(ctx context.Context, class string, s Span, dst []byte) bool
 	if !ok {
 		return false
 	}
-	err = c.readWithTimeout(i, s, dst)
-	c.finishRead(i, s, err)
+	err = c.readWithTimeout(i, s, nil, dst)
+	c.finishRead(i, s, err, true)
 	return err == nil
 }
 
 // readWithTimeout reads in a goroutine and a buffer of its own, which it can abandon if the
 // disk hangs. The buffer also keeps unverified bytes, perhaps another tenant's, out of dst.
-func (c *Cache) readWithTimeout(i int32, s Span, dst []byte) error {
+// If stored is nil, the checksums come from the index file.
+func (c *Cache) readWithTimeout(i int32, s Span, stored, dst []byte) error {
 	whole := s.Aligned()
 	buf := c.buffers.get(whole.Len())
 	done := make(chan error, 1)
-	go func() { done <- c.readVerified(i, whole, (*buf)[:whole.Len()]) }()
+	go func() { done <- c.readVerified(i, whole, stored, (*buf)[:whole.Len()]) }()
 	watchdog := iotimeout.Watch(diskTimeout, nil)
 	defer watchdog.Stop()
 	select {
@@ -104,9 +113,11 @@ func (c *Cache) readWithTimeout(i int32, s Span, dst []byte) error {
 	}
 }
 
-func (c *Cache) readVerified(i int32, s Span, buf []byte) error {
-	stored := make([]byte, s.Len()/BlockSize*4)
-	_, err := c.index.ReadAt(stored, checksumOffset(i, s))
+func (c *Cache) readVerified(i int32, s Span, stored, buf []byte) (err error) {
+	if stored == nil {
+		stored = make([]byte, s.Len()/BlockSize*4)
+		_, err = c.index.ReadAt(stored, checksumOffset(i, s))
+	}
 	if err == nil {
 		_, err = c.data.ReadAt(buf, dataOffset(i, s))
 	}
@@ -116,21 +127,24 @@ func (c *Cache) readVerified(i int32, s Span, buf []byte) error {
 	return err
 }
 
-// finishRead counts a read. Blocks that could not be read are dropped, so that the next
+// finishRead ends a read. Blocks that could not be read are dropped, so that the next
 // miss fills them again.
-func (c *Cache) finishRead(i int32, s Span, err error) {
+func (c *Cache) finishRead(i int32, s Span, err error, byApplication bool) {
 	if err == errChecksum {
 		c.log.Warn("cached blocks are wrong; reading them from the cell", "slot", i, "segment", s.Segment, "offset", s.Origin+int64(s.Start), "bytes", s.Len())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots[i].users--
-	if err == nil {
+	if byApplication && err == nil {
 		c.stats.HitBytes += int64(s.Len())
+	} else if byApplication {
+		c.stats.MissBytes += int64(s.Len())
+	}
+	if err == nil {
 		c.readErrors = 0
 		return
 	}
-	c.stats.MissBytes += int64(s.Len())
 	if err != errTimeout {
 		c.setValid(i, c.slots[i].valid&^s.touched())
 	}

@@ -3,6 +3,7 @@ package cache
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"iter"
 	"math/bits"
 
 	"github.com/zeebo/xxh3"
@@ -78,6 +79,20 @@ func blockRange(first, end int) blocks {
 }
 
 func (b blocks) bytes() int64 { return int64(bits.OnesCount64(uint64(b))) * BlockSize }
+
+// spans yields the runs of consecutive blocks. They have no Origin.
+func (b blocks) spans(key Key) iter.Seq[Span] {
+	return func(yield func(Span) bool) {
+		for left := b; left != 0; {
+			first := bits.TrailingZeros64(uint64(left))
+			end := first + bits.TrailingZeros64(^uint64(left>>first))
+			if !yield(Span{Key: key, Start: first * BlockSize, End: end * BlockSize}) {
+				return
+			}
+			left &^= blockRange(first, end)
+		}
+	}
+}
 
 func encodeHeader(key Key, valid blocks) []byte {
 	le := binary.LittleEndian

@@ -25,8 +25,9 @@ const (
 
 // prefetchPlan is all the stored data of a snapshot. It does not change.
 type prefetchPlan struct {
-	runs  []Run // shuffled
-	bytes int64
+	windows []Window // ascending
+	runs    []Run    // shuffled
+	bytes   int64
 }
 
 // storedWindows returns up to limit stored bytes from off, and the offset of the next stored byte, or the size if there is none.
@@ -79,7 +80,7 @@ func (s *Volume) Reserve(ctx context.Context, reserve func([]cache.Key) error) e
 	}
 	if err == nil {
 		// An earlier plan stays, because a caller may hold a position in it.
-		s.plan.CompareAndSwap(nil, &prefetchPlan{Shuffled(Runs(windows)), stored})
+		s.plan.CompareAndSwap(nil, &prefetchPlan{windows, Shuffled(Runs(windows)), stored})
 	}
 	return err
 }
