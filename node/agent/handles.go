@@ -108,12 +108,14 @@ type volume struct {
 	dataset    *sharedDataset              // nil unless it was opened as a dataset
 	samples    *dataset.Samples            // nil unless samples.open opened it
 	afterClose func(context.Context) error // may be nil
+	prefetch   peerPrefetch
 }
 
 // Close implements io.Closer.
 func (v *volume) Close() error { return v.close(context.Background()) }
 
 func (v *volume) close(ctx context.Context) error {
+	v.prefetch.close()
 	if v.dataset != nil {
 		return v.dataset.release(ctx)
 	}

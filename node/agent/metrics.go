@@ -7,6 +7,7 @@ import (
 
 	"strake/client/metrics"
 	"strake/node/agent/cache"
+	"strake/node/peers"
 )
 
 // Collectors returns the agent's Prometheus metrics, and the storage latencies of its
@@ -36,7 +37,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- gauge("strake_agent_undrained_bytes", "Checkpoint data in the burst buffer that waits to be drained.", b.Pending())
 	}
 	if n := c.server.cache; n.enabled() {
-		collectCache(ch, n.store.Stats())
+		stats := n.store.Stats()
+		collectCache(ch, stats)
+		collectPeers(ch, c.server.peerStats(stats))
 	} else if n.problem != nil {
 		collectCache(ch, cache.Stats{Problem: n.problem})
 	}
@@ -55,9 +58,6 @@ func collectJob(ch chan<- prometheus.Metric, name string, j *job) {
 }
 
 func collectCache(ch chan<- prometheus.Metric, s cache.Stats) {
-	counter := func(metric, help string, n int64) {
-		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(metric, help, nil, nil), prometheus.CounterValue, float64(n))
-	}
 	var failing int64
 	if s.Problem != nil {
 		failing = 1
@@ -66,11 +66,23 @@ func collectCache(ch chan<- prometheus.Metric, s cache.Stats) {
 	ch <- gauge("strake_cache_capacity_bytes", "Size of the node cache.", s.CapacityBytes)
 	ch <- gauge("strake_cache_used_bytes", "Data in the node cache.", s.UsedBytes)
 	ch <- gauge("strake_cache_pinned_bytes", "Space set aside for pinned snapshots.", s.PinnedBytes)
-	counter("strake_cache_hit_bytes_total", "Bytes of snapshots read from the node cache.", s.HitBytes)
-	counter("strake_cache_miss_bytes_total", "Bytes of snapshots read from the cell.", s.MissBytes)
-	counter("strake_cache_evicted_bytes_total", "Bytes evicted from the node cache.", s.EvictedBytes)
-	counter("strake_cache_corrupt_reads_total", "Cache reads that failed their checksum and went to the cell.", s.CorruptReads)
-	counter("strake_cache_disk_errors_total", "Reads and writes that the cache disk failed.", s.DiskErrors)
+	ch <- counter("strake_cache_hit_bytes_total", "Bytes of snapshots read from the node cache.", s.HitBytes)
+	ch <- counter("strake_cache_miss_bytes_total", "Bytes of snapshots read from the cell.", s.MissBytes)
+	ch <- counter("strake_cache_evicted_bytes_total", "Bytes evicted from the node cache.", s.EvictedBytes)
+	ch <- counter("strake_cache_corrupt_reads_total", "Cache reads that failed their checksum and went to the cell.", s.CorruptReads)
+	ch <- counter("strake_cache_disk_errors_total", "Reads and writes that the cache disk failed.", s.DiskErrors)
+}
+
+func collectPeers(ch chan<- prometheus.Metric, s peers.Stats) {
+	ch <- counter("strake_cache_peer_bytes_total", "Bytes that prefetches took from other agents.", s.PeerBytes)
+	ch <- counter("strake_cache_cell_bytes_total", "Bytes that prefetches took from the cell.", s.CellBytes)
+	ch <- counter("strake_cache_served_bytes_total", "Bytes sent to other agents.", s.ServedBytes)
+	ch <- counter("strake_cache_rejected_leaves_total", "Leaves that did not match their tag's digest.", s.RejectedLeaves)
+	ch <- counter("strake_cache_peer_failures_total", "Times that a prefetch left a peer that was slow, gone or without the data.", s.FailedTransfers)
+}
+
+func counter(name, help string, n int64) prometheus.Metric {
+	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue, float64(n))
 }
 
 func gauge(name, help string, n int64) prometheus.Metric {

@@ -15,6 +15,7 @@ import (
 	"strake/node/agent/cache"
 	"strake/node/agent/cached"
 	"strake/node/agent/filesystems"
+	"strake/node/peers"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
 )
@@ -148,6 +149,9 @@ func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) 
 	status.CapacityBytes, status.UsedBytes, status.PinnedBytes = s.CapacityBytes, s.UsedBytes, s.PinnedBytes
 	status.HitBytes, status.MissBytes, status.EvictedBytes = s.HitBytes, s.MissBytes, s.EvictedBytes
 	status.CorruptReads, status.DiskErrors = s.CorruptReads, s.DiskErrors
+	exchanged := c.server.peerStats(s)
+	status.PeerAddress, status.PeerBytes, status.CellBytes = c.server.PeerAddress(), exchanged.PeerBytes, exchanged.CellBytes
+	status.ServedBytes, status.RejectedLeaves = exchanged.ServedBytes, exchanged.RejectedLeaves
 	return status, nil
 }
 
@@ -170,6 +174,10 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 	}
 	if err != nil {
 		return wire.Prefetched{}, errs.Wrap(err, "%s", op)
+	}
+	if s := c.server; s.peers != nil && p.Shuffled && p.Length > 0 && p.Offset < v.Size() && peers.IsTag(c.cell, snapshot) {
+		done, err := v.prefetch.step(ctx, s.peers, s.peerTag(c.cell, snapshot, v.class))
+		return done, errs.Wrap(err, "%s", op)
 	}
 	fetch := snapshot.Prefetch
 	if p.Shuffled {

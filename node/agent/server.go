@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/node/agent/burst"
 	"strake/node/agent/filesystems"
+	"strake/node/peers"
 )
 
 const (
@@ -45,6 +46,10 @@ type Config struct {
 	// PinPercent limits a mapped tenant's pins to this percentage of the cache space that other tenants
 	// have not pinned. It applies if several tenants are mapped or TenantSockets is set. Default: 50.
 	PinPercent int
+	// PeerListen, HOST:PORT, makes the agent prefetch tags from other agents, and serve them there. It needs
+	// the cache and credentials. PeerRate limits the serving, in bytes a second. Default: peers.DefaultRate.
+	PeerListen string
+	PeerRate   int64
 	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
 	// there is none.
 	BufferDir   string
@@ -64,6 +69,7 @@ type Server struct {
 	tenants  tenantCells
 	cache    *nodeCache
 	burst    *burst.Buffer // may be nil
+	peers    *peers.Node   // may be nil
 	listener *listener
 	methods  methods
 	quotas   quotas
@@ -108,6 +114,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.cell.Close())
 	}
 	if err = s.openBurstBuffer(); err == nil {
+		err = s.startPeers(ctx)
+	}
+	if err == nil {
 		s.listener, err = listen(cfg.Socket, cfg.Replace)
 	}
 	if err != nil {
@@ -119,6 +128,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.running.Go(func() { s.serveTenantSockets(ctx) })
 	s.running.Go(func() { s.watch(ctx) })
 	s.running.Go(func() { s.reportMounts(ctx) })
+	s.running.Go(func() { s.offerPins(ctx) })
 	return s, nil
 }
 
@@ -137,7 +147,7 @@ func (s *Server) shutDown() error {
 }
 
 func (s *Server) release() error {
-	return errors.Join(s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.socketTenants.cells.close(), s.cell.Close())
+	return errors.Join(s.closePeers(), s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.socketTenants.cells.close(), s.cell.Close())
 }
 
 // accept serves the socket of a tenant, or the main socket if tenant is "".

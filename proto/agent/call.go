@@ -122,7 +122,8 @@ type Prefetch struct {
 	Length int64  `json:"length"` // bytes of stored data; holes do not count
 	Pin    bool   `json:"pin,omitempty"`
 	// Shuffled lets the agent choose the order. Offset is then a position in that order: 0, or the Next of an earlier
-	// result on the same handle.
+	// result on the same handle. An agent with peers then fetches a whole tag until the handle is closed, and
+	// each call reports the progress since the last.
 	Shuffled bool `json:"shuffled,omitempty"`
 }
 
@@ -132,6 +133,20 @@ type Prefetched struct {
 	FetchedBytes int64 `json:"fetched_bytes"`
 	Next         int64 `json:"next"`        // the offset to continue from; the size at the end
 	TotalBytes   int64 `json:"total_bytes"` // stored data in the whole snapshot
+
+	// The rest is set only by an agent that has peers, for a shuffled prefetch of a tag.
+
+	PeerBytes int64 `json:"peer_bytes,omitempty"` // the part of FetchedBytes that came from other agents
+	// UnverifiedBytes have arrived, and count in a later result once they are verified.
+	UnverifiedBytes int64           `json:"unverified_bytes,omitempty"`
+	Digest          *DigestProgress `json:"digest,omitempty"`        // set while the agent waits for the tag's digest
+	WithoutPeers    string          `json:"without_peers,omitempty"` // why the agent reads only from the cell
+}
+
+// DigestProgress says how far the computation of a tag's digest is.
+type DigestProgress struct {
+	DoneBytes  int64 `json:"done_bytes"`
+	TotalBytes int64 `json:"total_bytes"`
 }
 
 // CacheStatus is the result of the cache.show method. Its counters start with the agent.
@@ -147,6 +162,13 @@ type CacheStatus struct {
 	CorruptReads  int64      `json:"corrupt_reads"`
 	DiskErrors    int64      `json:"disk_errors"`
 	Pins          []CachePin `json:"pins"`
+
+	// PeerBytes and CellBytes are what prefetches took from other agents and from the cell.
+	PeerBytes      int64  `json:"peer_bytes"`
+	CellBytes      int64  `json:"cell_bytes"`
+	PeerAddress    string `json:"peer_address,omitempty"` // where it listens for other agents
+	ServedBytes    int64  `json:"served_bytes"`           // sent to other agents
+	RejectedLeaves int64  `json:"rejected_leaves"`        // did not match their tag's digest
 }
 
 // CachePin is a snapshot that the cache does not evict.

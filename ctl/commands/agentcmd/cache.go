@@ -51,10 +51,15 @@ func printCache(w io.Writer, s wire.CacheStatus) {
 	if read := s.HitBytes + s.MissBytes; read > 0 {
 		hits = fmt.Sprintf("%.0f %% of %s read since the agent started", 100*float64(s.HitBytes)/float64(read), size(read))
 	}
+	serving := "off"
+	if s.PeerAddress != "" {
+		serving = fmt.Sprintf("on %s; %s sent, %d leaves rejected", s.PeerAddress, size(s.ServedBytes), s.RejectedLeaves)
+	}
 	cli.Pairs(w, [][2]string{
 		{"directory", s.Dir}, {"state", state},
 		{"used", fmt.Sprintf("%s of %s", size(s.UsedBytes), size(s.CapacityBytes))},
 		{"pinned", size(s.PinnedBytes)}, {"hits", hits}, {"evicted", size(s.EvictedBytes)},
+		{"prefetched", fmt.Sprintf("%s from peers, %s from the cell", size(s.PeerBytes), size(s.CellBytes))}, {"peers", serving},
 		{"errors", fmt.Sprintf("%d disk errors, %d checksum mismatches", s.DiskErrors, s.CorruptReads)},
 	})
 	var rows [][]string

@@ -22,7 +22,7 @@ const (
 	// prefetchStep is how many bytes of stored data one request prefetches. Progress is reported after each
 	// request.
 	prefetchStep = 128 << 20
-	// scanReportEvery is how often a prefetch that is still scanning for files reports its progress.
+	// scanReportEvery is how often a prefetch that is still scanning for files, or waits for a digest, reports its progress.
 	scanReportEvery = 5 * time.Second
 )
 
@@ -53,8 +53,13 @@ type prefetchResult struct {
 	Name         string `json:"name"`
 	CachedBytes  int64  `json:"cached_bytes"`
 	FetchedBytes int64  `json:"fetched_bytes"`
+	PeerBytes    int64  `json:"peer_bytes"` // the part of FetchedBytes that came from other agents
+	CellBytes    int64  `json:"cell_bytes"` // the rest
 	Pinned       bool   `json:"pinned"`
 	Files        int64  `json:"files,omitempty"` // set only for a file system
+	// DigestWaitSeconds is how long an agent with peers waited for the tag's digest.
+	DigestWaitSeconds float64 `json:"digest_wait_seconds,omitempty"`
+	WithoutPeers      string  `json:"without_peers,omitempty"` // why an agent with peers could not use them
 }
 
 func (a *app) prefetchCommand() *cobra.Command {
@@ -63,6 +68,9 @@ func (a *app) prefetchCommand() *cobra.Command {
 		Long: `Copy a dataset, tag or snapshot into the cache of this node's agent. Data that is already cached
 is skipped, so an interrupted prefetch continues where it stopped. It must fit in the part of the
 cache that is not pinned. With --pin it stays cached until 'strake cache unpin'.
+
+An agent with --peer-listen takes a tag from other such agents where it can, and verifies it against
+the tag's digest. If the cell is still computing the digest, the prefetch waits for it.
 
 NAME/PATH is a file or a directory of a file system, and NAME@SNAPSHOT/PATH one of its snapshot.
 A directory includes all that is below it, and the files that its symbolic links lead to.
@@ -77,9 +85,14 @@ A pin keeps the files as they are now. Repeat it after they have changed.`,
 		if err != nil {
 			return err
 		}
+		result.CellBytes = result.FetchedBytes - result.PeerBytes
 		return a.Print(result, func(w io.Writer) {
+			fetched := size(result.FetchedBytes) + " fetched"
+			if result.PeerBytes > 0 {
+				fetched += fmt.Sprintf(" (%s from peers)", size(result.PeerBytes))
+			}
 			state := map[bool]string{false: "cached", true: "cached and pinned"}[result.Pinned]
-			fmt.Fprintf(w, "%s is %s: %s fetched, %s already there\n", result.Name, state, size(result.FetchedBytes), size(result.CachedBytes))
+			fmt.Fprintf(w, "%s is %s: %s, %s already there\n", result.Name, state, fetched, size(result.CachedBytes))
 		})
 	})
 }
@@ -96,22 +109,43 @@ func (a *app) prefetch(ctx context.Context, conn *agentclient.Conn, t target, pi
 	if err != nil {
 		return result, err
 	}
+	return a.prefetchSnapshot(ctx, conn, h, pin)
+}
+
+func (a *app) prefetchSnapshot(ctx context.Context, conn *agentclient.Conn, h wire.Handle, pin bool) (prefetchResult, error) {
+	result := prefetchResult{Name: h.Name, Pinned: pin}
 	var step wire.Prefetched
-	request := wire.Prefetch{Handle: h.Handle, Pin: pin, Shuffled: true}
-	if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
+	if err := conn.Call(ctx, "cache.prefetch", wire.Prefetch{Handle: h.Handle, Pin: pin, Shuffled: true}, &step); err != nil {
 		return result, err
 	}
-	result = prefetchResult{Name: h.Name, Pinned: pin}
 	progress := a.NewProgress("prefetch "+h.Name, step.TotalBytes)
 	defer progress.Finish()
-	for step.Next < h.Size {
-		request = wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep, Shuffled: true}
+	var shown int64
+	var digestShownAt time.Time
+	for began := time.Now(); step.Next < h.Size; {
+		request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep, Shuffled: true}
+		step = wire.Prefetched{}
 		if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 			return result, err
 		}
+		if step.Digest != nil {
+			result.DigestWaitSeconds = time.Since(began).Seconds()
+			if time.Since(digestShownAt) >= scanReportEvery {
+				a.Status(fmt.Sprintf("prefetch %s: waiting for the tag's digest: %s of %s hashed", h.Name, size(step.Digest.DoneBytes), size(step.Digest.TotalBytes)))
+				digestShownAt = time.Now()
+			}
+			continue
+		}
+		if step.WithoutPeers != result.WithoutPeers {
+			result.WithoutPeers = step.WithoutPeers
+			a.Status(fmt.Sprintf("prefetch %s: reading only from the cell: %s", h.Name, step.WithoutPeers))
+		}
 		result.CachedBytes += step.CachedBytes
 		result.FetchedBytes += step.FetchedBytes
-		progress.Add(step.CachedBytes + step.FetchedBytes)
+		result.PeerBytes += step.PeerBytes
+		arrived := max(shown, result.CachedBytes+result.FetchedBytes+step.UnverifiedBytes)
+		progress.Add(arrived - shown)
+		shown = arrived
 	}
 	return result, nil
 }

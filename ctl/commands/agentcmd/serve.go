@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -26,6 +27,7 @@ import (
 	"strake/internal/network"
 	"strake/internal/telemetry"
 	"strake/node/agent"
+	"strake/node/peers"
 	"strake/proto/agent/agentclient"
 )
 
@@ -64,6 +66,8 @@ type serveOptions struct {
 	everyone, insecure        bool
 	cache                     CacheFlags
 	pinShare                  cli.Percent
+	peerListen                string
+	peerRate                  cli.Size
 	bufferDir                 string
 	bufferSize                cli.Size
 }
@@ -94,6 +98,8 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	f.StringSliceVar(&o.tenantGroups, "map-group", nil, "GROUP=TENANT: the same for a group's members; --map-user and earlier groups take precedence")
 	o.cache.Add(f)
 	f.Var(&o.pinShare, "cache-pin-share", "how much each of several mapped tenants may pin of what the others have not (default 50%)")
+	f.StringVar(&o.peerListen, "peer-listen", "", "prefetch tags from other agents, and serve them at HOST:PORT; needs the cache and TLS (default: off)")
+	f.Var(&o.peerRate, "peer-rate", "most bytes a second to send to other agents (default 4GiB)")
 	f.StringVar(&o.bufferDir, "buffer-dir", "", "directory on a local drive for the burst buffer of checkpoints (default: no buffer)")
 	f.Var(&o.bufferSize, "buffer-size", "size of the burst buffer; required with --buffer-dir")
 	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
@@ -138,7 +144,7 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 		}
 		defer metrics.Close()
 	}
-	err = a.Print(map[string]any{"socket": cfg.Socket, "cell": a.Config.Cell, "metrics": metrics.URL()}, func(w io.Writer) {
+	err = a.Print(map[string]any{"socket": cfg.Socket, "cell": a.Config.Cell, "metrics": metrics.URL(), "peer_address": server.PeerAddress()}, func(w io.Writer) {
 		fmt.Fprintf(w, "the agent for %s is listening on %s\n", a.Config.Cell, cfg.Socket)
 	})
 	if err = errors.Join(err, cli.AnnounceReady(os.DevNull)); err == nil {
@@ -159,6 +165,9 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	}
 	if (o.bufferDir == "") != (o.bufferSize == 0) {
 		return cli.Usagef("--buffer-dir and --buffer-size must be given together")
+	}
+	if err := o.applyPeers(cfg); err != nil {
+		return err
 	}
 	cfg.PinPercent = int(o.pinShare)
 	cfg.BufferDir, cfg.BufferBytes, cfg.Access.Everyone = o.bufferDir, int64(o.bufferSize), o.everyone
@@ -184,6 +193,25 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 		cfg.Socket, err = agentclient.PrivateSocket(cfg.Client.Addresses)
 	}
 	return err
+}
+
+func (o serveOptions) applyPeers(cfg *agent.Config) error {
+	cfg.PeerListen, cfg.PeerRate = o.peerListen, int64(o.peerRate)
+	_, port, _ := net.SplitHostPort(o.peerListen) // an error leaves no port
+	_, badPort := strconv.ParseUint(port, 10, 16)
+	switch {
+	case o.peerRate != 0 && o.peerRate < peers.MinRate:
+		return cli.Usagef("--peer-rate %s: must be at least 1MiB", o.peerRate.String())
+	case o.peerListen == "" && o.peerRate != 0:
+		return cli.Usagef("--peer-rate needs --peer-listen")
+	case o.peerListen == "":
+		return nil
+	case badPort != nil:
+		return cli.Usagef("--peer-listen %q: expected HOST:PORT, or :PORT for all addresses", o.peerListen)
+	case cfg.CacheDir == "":
+		return cli.Usagef("--peer-listen needs --cache-dir and --cache-size")
+	}
+	return nil
 }
 
 // tenants parses --map-user and --map-group.

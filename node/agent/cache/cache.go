@@ -58,6 +58,7 @@ type Cache struct {
 type Stats struct {
 	CapacityBytes, UsedBytes, PinnedBytes int64
 	HitBytes, MissBytes, EvictedBytes     int64
+	PrefetchedBytes                       int64 // written by the fills of Prefetch
 	CorruptReads, DiskErrors              int64
 	Problem                               error // why reads or fills are suspended, or nil
 }

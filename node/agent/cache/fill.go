@@ -122,7 +122,13 @@ func (c *Cache) Drain() {
 
 func (c *Cache) writeFills() {
 	for f := range c.fills {
-		f.finish(f.write())
+		err := f.write()
+		if err == nil && f.done != nil {
+			c.mu.Lock()
+			c.stats.PrefetchedBytes += int64(f.Span.Len())
+			c.mu.Unlock()
+		}
+		f.finish(err)
 	}
 }
 

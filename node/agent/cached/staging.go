@@ -34,6 +34,9 @@ func (w Window) Len() int64 { return w.End - w.Offset }
 // Stored returns the windows of a snapshot that hold data, in ascending order. Reserve must have succeeded.
 func (s *Volume) Stored() []Window { return s.plan.Load().windows }
 
+// StoredBytes returns the sum of the Stored windows.
+func (s *Volume) StoredBytes() int64 { return s.plan.Load().bytes }
+
 // Holds reports whether the cache has all of a snapshot. Reserve must have succeeded.
 func (s *Volume) Holds(ctx context.Context) (bool, error) {
 	for _, run := range s.plan.Load().runs {

@@ -1,0 +1,208 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/node/agent/cached"
+	"strake/node/peers/route"
+	"strake/proto/agent/peerpb"
+	"strake/proto/pb"
+)
+
+// agentRoles are the roles that an agent's certificate can have.
+const agentRoles = identity.Node | identity.Client | identity.Admin
+
+// stream is a supplier that reads from a peer. Its errors are of type *peerFailure.
+type stream struct {
+	cancel  context.CancelFunc
+	replies chan *peerpb.ReadLeafReply // closed after err is set
+	err     error                      // why the call ended; io.EOF if the peer vouches for the bytes
+	pending []byte                     // received, but not returned yet
+	buf     []byte
+
+	// The peer is judged after each period. Only the time spent waiting for it counts, so that this
+	// agent's own disk does not make it look slow.
+	pace    *pace
+	probe   func() // runs before a peer is judged
+	period  time.Duration
+	grace   int // further periods for a peer that waits for its source
+	began   time.Time
+	waited  time.Duration
+	bytes   int64
+	waiting bool // as the last reply said
+}
+
+// openStream asks a peer for the missing parts of the leaf. close must follow.
+func (f *leafFetch) openStream(ctx context.Context, source route.Source) *stream {
+	ctx, cancel := context.WithCancel(ctx)
+	members, missing, node := f.offer.members, f.missing(), f.offer.node
+	self := members.List().Self
+	request := &peerpb.ReadLeafRequest{Tag: uint64(f.offer.id), Proof: members.Proof(), Ranges: rangesOf(missing), Class: f.class, Ticket: uint64(self.Ticket)}
+	s := &stream{cancel: cancel, replies: make(chan *peerpb.ReadLeafReply, 1), pace: &f.sources.pace, period: source.Wait, grace: f.search.grace, began: time.Now()}
+	s.probe = func() {
+		if self.Rank == 1 {
+			s.pace.probeCell(ctx, f.volume, f.offer.tag.Class, missing)
+		}
+	}
+	dscp := node.marks.lookUp(ctx, f.offer.tag.Cell, f.class, nil)
+	go func() {
+		defer close(s.replies)
+		s.err = node.call(ctx, source.Address, dscp, request, s.replies)
+	}()
+	return s
+}
+
+func rangesOf(parts []cached.Part) (ranges []*peerpb.Range) {
+	for _, p := range parts {
+		if last := len(ranges) - 1; last >= 0 && ranges[last].Offset+ranges[last].Length == p.Offset {
+			ranges[last].Length += p.Len()
+		} else {
+			ranges = append(ranges, &peerpb.Range{Offset: p.Offset, Length: p.Len()})
+		}
+	}
+	return ranges
+}
+
+// call makes one call on a connection of its own. A handshake costs little beside a leaf, and the connection can
+// then carry the mark of one class. It returns io.EOF if the call succeeds.
+func (n *Node) call(ctx context.Context, address string, dscp uint8, request *peerpb.ReadLeafRequest, replies chan<- *peerpb.ReadLeafReply) error {
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := n.policy.DialServer(ctx, address, agentRoles)
+		if err == nil {
+			marker := network.NewMarker(conn)
+			marker.Mark(dscp)
+		}
+		return conn, err
+	}
+	conn, err := grpc.NewClient("passthrough:///"+address, append(n.policy.DialOptions(), grpc.WithContextDialer(dial), grpc.WithReadBufferSize(ioBuffer))...)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	call, err := peerpb.NewTransferClient(conn).ReadLeaf(ctx, request)
+	for err == nil {
+		var reply *peerpb.ReadLeafReply
+		if reply, err = call.Recv(); err == nil {
+			select {
+			case replies <- reply:
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+	}
+	return pb.FromStatus(err)
+}
+
+func (s *stream) next(p cached.Part) ([]byte, error) {
+	want := int(p.Len())
+	for s.buf = s.buf[:0]; len(s.buf) < want; {
+		if len(s.pending) == 0 {
+			err := s.receive()
+			if err == io.EOF {
+				err = &peerFailure{broken, io.ErrUnexpectedEOF}
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		n := min(want-len(s.buf), len(s.pending))
+		data := s.pending[:n]
+		s.pending = s.pending[n:]
+		if n == want {
+			return data, nil
+		}
+		s.buf = append(s.buf, data...)
+	}
+	return s.buf, nil
+}
+
+// verdict waits for the end of a stream whose bytes have all arrived. It returns nil if the peer vouches for them.
+func (s *stream) verdict() error {
+	var err error
+	if len(s.pending) == 0 {
+		err = s.receive()
+	}
+	switch err {
+	case io.EOF:
+		return nil
+	case nil:
+		return &peerFailure{broken, errors.New("it sent more than was asked for")}
+	}
+	return err
+}
+
+// receive waits for more bytes. It returns io.EOF at the regular end of the stream.
+func (s *stream) receive() error {
+	for len(s.pending) == 0 {
+		if s.waited >= s.period {
+			if err := s.judge(); err != nil {
+				return err
+			}
+		}
+		began := time.Now()
+		select {
+		case reply, open := <-s.replies:
+			if !open {
+				return s.ending()
+			}
+			if len(reply.Data)%layout.BlockSize != 0 {
+				return &peerFailure{broken, errors.New("it sent a part of a block")}
+			}
+			s.pending, s.waiting = reply.Data, reply.Waiting
+			s.bytes += int64(len(reply.Data))
+			s.waited += time.Since(began)
+		case <-time.After(route.AnswerWithin):
+			return &peerFailure{broken, fmt.Errorf("it has not responded for %v", route.AnswerWithin)}
+		}
+	}
+	return nil
+}
+
+func (s *stream) ending() error {
+	switch {
+	case s.err == io.EOF:
+		return io.EOF
+	case errors.Is(s.err, errs.Conflict):
+		return &peerFailure{retracted, s.err}
+	case errors.Is(s.err, errs.NotFound):
+		return &peerFailure{refused, s.err}
+	}
+	return &peerFailure{broken, s.err}
+}
+
+// judge ends a period, and fails if the peer has sent too little in it.
+func (s *stream) judge() error {
+	bytes, took := s.bytes, s.waited
+	s.probe()
+	s.began, s.waited, s.bytes = time.Now(), 0, 0
+	switch tooSlow := s.pace.record(bytes, took); {
+	case !tooSlow:
+		return nil
+	case !s.waiting:
+		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(bytes)), took.Round(time.Millisecond))}
+	case s.grace == 0:
+		return &peerFailure{starved, errors.New("it waits too long for its own source")}
+	}
+	s.grace--
+	return nil
+}
+
+func (s *stream) close() {
+	if s.bytes >= minSampleBytes {
+		s.pace.record(s.bytes, time.Since(s.began))
+	}
+	s.cancel()
+	for range s.replies {
+	}
+}
