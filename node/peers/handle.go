@@ -22,8 +22,8 @@ type handle struct {
 	closed bool
 }
 
-func newHandle(open func(context.Context) (*cached.Volume, error)) handle {
-	return handle{open: open, lock: task.NewSemaphore(task.Real, 1)}
+func newHandle(open func(context.Context) (*cached.Volume, error)) *handle {
+	return &handle{open: open, lock: task.NewSemaphore(task.Real, 1)}
 }
 
 // use returns the open tag. Unless it fails, release must follow.

@@ -25,7 +25,7 @@ type offer struct {
 	node   *Node
 	id     layout.SnapshotID
 	tag    Tag // without its Volume
-	volume handle
+	volume *handle
 	stop   context.CancelFunc
 	ended  <-chan struct{} // closed by stop
 

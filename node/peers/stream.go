@@ -34,13 +34,18 @@ type stream struct {
 	// The peer is judged after each period. Only the time spent waiting for it counts, so that this
 	// agent's own disk does not make it look slow.
 	pace    *pace
-	probe   func() // runs before a peer is judged
-	period  time.Duration
-	grace   int // further periods for a peer that waits for its source
-	began   time.Time
-	waited  time.Duration
-	bytes   int64
-	waiting bool // as the last reply said
+	probe   func()        // runs before a peer is judged
+	length  time.Duration // of a period
+	grace   int           // how many slow periods in a row a peer may have that waits for its source
+	strikes int           // how many it has had
+	period
+}
+
+type period struct {
+	began    time.Time
+	bytes    int64
+	waited   time.Duration
+	upstream time.Duration // the part of waited in which the peer waited for its own source
 }
 
 // openStream asks a peer for the missing parts of the leaf. close must follow.
@@ -49,7 +54,8 @@ func (f *leafFetch) openStream(ctx context.Context, source route.Source) *stream
 	members, missing, node := f.offer.members, f.missing(), f.offer.node
 	self := members.List().Self
 	request := &peerpb.ReadLeafRequest{Tag: uint64(f.offer.id), Proof: members.Proof(), Ranges: rangesOf(missing), Class: f.class, Ticket: uint64(self.Ticket)}
-	s := &stream{cancel: cancel, replies: make(chan *peerpb.ReadLeafReply, 1), pace: &f.sources.pace, period: source.Wait, grace: f.search.grace, began: time.Now()}
+	s := &stream{cancel: cancel, replies: make(chan *peerpb.ReadLeafReply, 1), pace: &f.sources.pace,
+		length: source.Wait, grace: f.search.grace, period: period{began: time.Now()}}
 	s.probe = func() {
 		if self.Rank == 1 {
 			s.pace.probeCell(ctx, f.volume, f.offer.tag.Class, missing)
@@ -145,7 +151,7 @@ func (s *stream) verdict() error {
 // receive waits for more bytes. It returns io.EOF at the regular end of the stream.
 func (s *stream) receive() error {
 	for len(s.pending) == 0 {
-		if s.waited >= s.period {
+		if s.waited >= s.length {
 			if err := s.judge(); err != nil {
 				return err
 			}
@@ -159,14 +165,21 @@ func (s *stream) receive() error {
 			if len(reply.Data)%layout.BlockSize != 0 {
 				return &peerFailure{broken, errors.New("it sent a part of a block")}
 			}
-			s.pending, s.waiting = reply.Data, reply.Waiting
-			s.bytes += int64(len(reply.Data))
-			s.waited += time.Since(began)
+			s.pending = reply.Data
+			s.period.add(reply, time.Since(began))
 		case <-time.After(route.AnswerWithin):
 			return &peerFailure{broken, fmt.Errorf("it has not responded for %v", route.AnswerWithin)}
 		}
 	}
 	return nil
+}
+
+func (p *period) add(reply *peerpb.ReadLeafReply, waited time.Duration) {
+	p.bytes += int64(len(reply.Data))
+	p.waited += waited
+	if reply.Waiting {
+		p.upstream += waited
+	}
 }
 
 func (s *stream) ending() error {
@@ -183,18 +196,19 @@ func (s *stream) ending() error {
 
 // judge ends a period, and fails if the peer has sent too little in it.
 func (s *stream) judge() error {
-	bytes, took := s.bytes, s.waited
 	s.probe()
-	s.began, s.waited, s.bytes = time.Now(), 0, 0
-	switch tooSlow := s.pace.record(bytes, took); {
+	last := s.period
+	s.period = period{began: time.Now()}
+	switch tooSlow := s.pace.record(last.bytes, last.waited); {
 	case !tooSlow:
-		return nil
-	case !s.waiting:
-		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(bytes)), took.Round(time.Millisecond))}
-	case s.grace == 0:
+		s.strikes = 0
+	case last.upstream < last.waited/2:
+		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(last.bytes)), last.waited.Round(time.Millisecond))}
+	case s.strikes == s.grace:
 		return &peerFailure{starved, errors.New("it waits too long for its own source")}
+	default:
+		s.strikes++
 	}
-	s.grace--
 	return nil
 }
 
