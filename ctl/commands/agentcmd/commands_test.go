@@ -104,6 +104,10 @@ func TestWrongUsageOfServe(t *testing.T) {
 	expect(t, "agent serve --cache-dir x", 2, "must be given together")
 	expect(t, "agent serve --cache-dir x --cache-size 4KiB", 2, "from 1MiB")
 	expect(t, "agent serve --allow-group no-such-group", 2, "numeric id")
+	expect(t, "agent serve --peer-listen :7430", 2, "needs --cache-dir")
+	expect(t, "agent serve --peer-listen 7430", 2, "expected HOST:PORT")
+	expect(t, "agent serve --peer-rate 1GiB", 2, "needs --peer-listen")
+	expect(t, "agent serve --peer-listen :7430 --peer-rate 100", 2, "at least 1MiB")
 }
 
 func TestServeExportsMetricsAndKeepsItsCacheWhenKilled(t *testing.T) {

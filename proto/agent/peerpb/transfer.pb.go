@@ -24,14 +24,12 @@ const (
 )
 
 type ReadLeafRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tag    uint64                 `protobuf:"varint,1,opt,name=tag,proto3" json:"tag,omitempty"`      // the snapshot's ID
-	Proof  []byte                 `protobuf:"bytes,2,opt,name=proof,proto3" json:"proof,omitempty"`   // of the caller's right to read the tag
-	Ranges []*Range               `protobuf:"bytes,3,rep,name=ranges,proto3" json:"ranges,omitempty"` // ascending, in whole blocks, and within one leaf
-	Class  string                 `protobuf:"bytes,4,opt,name=class,proto3" json:"class,omitempty"`   // the QoS class of the caller's prefetch
-	// The agent refuses the call unless it has the leaf, or is reading it from the cell. Such a call
-	// waits for no third agent, so it may go against the direction of the leaf's tree.
-	NoRelay       bool `protobuf:"varint,5,opt,name=no_relay,json=noRelay,proto3" json:"no_relay,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tag           uint64                 `protobuf:"varint,1,opt,name=tag,proto3" json:"tag,omitempty"`       // the snapshot's ID
+	Proof         []byte                 `protobuf:"bytes,2,opt,name=proof,proto3" json:"proof,omitempty"`    // of the caller's right to read the tag
+	Ranges        []*Range               `protobuf:"bytes,3,rep,name=ranges,proto3" json:"ranges,omitempty"`  // ascending, in whole blocks, and within one leaf
+	Class         string                 `protobuf:"bytes,4,opt,name=class,proto3" json:"class,omitempty"`    // the QoS class of the caller's prefetch
+	Ticket        uint64                 `protobuf:"varint,5,opt,name=ticket,proto3" json:"ticket,omitempty"` // the caller's; one that arrived before the agent gets only verified bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -94,11 +92,11 @@ func (x *ReadLeafRequest) GetClass() string {
 	return ""
 }
 
-func (x *ReadLeafRequest) GetNoRelay() bool {
+func (x *ReadLeafRequest) GetTicket() uint64 {
 	if x != nil {
-		return x.NoRelay
+		return x.Ticket
 	}
-	return false
+	return 0
 }
 
 type Range struct {
@@ -209,13 +207,13 @@ var File_transfer_proto protoreflect.FileDescriptor
 
 const file_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x0etransfer.proto\x12\x12strake.transfer.v1\"\x9d\x01\n" +
+	"\x0etransfer.proto\x12\x12strake.transfer.v1\"\x9a\x01\n" +
 	"\x0fReadLeafRequest\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\x04R\x03tag\x12\x14\n" +
 	"\x05proof\x18\x02 \x01(\fR\x05proof\x121\n" +
 	"\x06ranges\x18\x03 \x03(\v2\x19.strake.transfer.v1.RangeR\x06ranges\x12\x14\n" +
-	"\x05class\x18\x04 \x01(\tR\x05class\x12\x19\n" +
-	"\bno_relay\x18\x05 \x01(\bR\anoRelay\"7\n" +
+	"\x05class\x18\x04 \x01(\tR\x05class\x12\x16\n" +
+	"\x06ticket\x18\x05 \x01(\x04R\x06ticket\"7\n" +
 	"\x05Range\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\"=\n" +
