@@ -108,14 +108,16 @@ type volume struct {
 	dataset    *sharedDataset              // nil unless it was opened as a dataset
 	samples    *dataset.Samples            // nil unless samples.open opened it
 	afterClose func(context.Context) error // may be nil
-	prefetch   peerPrefetch
+	prefetch   *peerPrefetch               // nil unless it is a snapshot
 }
 
 // Close implements io.Closer.
 func (v *volume) Close() error { return v.close(context.Background()) }
 
 func (v *volume) close(ctx context.Context) error {
-	v.prefetch.close()
+	if v.prefetch != nil {
+		v.prefetch.close()
+	}
 	if v.dataset != nil {
 		return v.dataset.release(ctx)
 	}
@@ -140,6 +142,7 @@ func (c *session) newVolume(vol *client.Volume, class string, writable bool) *vo
 	v := &volume{Volume: vol, reader: vol, class: class, writable: writable, id: idOf(c.cell, vol)}
 	if isSnapshot(vol.Name()) {
 		v.reader = c.server.cache.wrap(c.cell.Tenant(), vol, v.id, class)
+		v.prefetch = &peerPrefetch{}
 	}
 	return v
 }

@@ -13,13 +13,14 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	wire "strake/proto/agent"
+	"strake/proto/pb"
 )
 
 // startPeers starts a cell with TLS, and agents of the tenant acme that listen for peers.
 func startPeers(t *testing.T, count int) (nodes []*node) {
 	cell := inprocess.Start(t, inprocess.Options{Chunkds: 3, DiskBytes: 256 << 20, TLS: true})
 	admin := cell.Dial()
-	_, err := admin.CreateVolume(t.Context(), "acme/model", client.VolumeOptions{Size: 1 << 30})
+	_, err := admin.CreateVolume(pb.MayAddTenant(t.Context()), "acme/model", client.VolumeOptions{Size: 1 << 30})
 	for i := range count {
 		n := &node{TB: t, cell: cell, admin: admin}
 		n.must(err)

@@ -24,6 +24,7 @@ import (
 	"strake/node/agent/cache"
 	"strake/node/agent/cached"
 	"strake/proto/agent/peerpb"
+	"strake/proto/pb"
 )
 
 const (
@@ -70,7 +71,7 @@ func (c *crowd) must(err error) {
 }
 
 func (c *crowd) tag(volume, tag string, data ...client.Range) {
-	if _, err := c.admin.CreateVolume(c.Context(), volume, client.VolumeOptions{Size: 8 * peering.LeafBytes}); !errors.Is(err, client.ErrExists) {
+	if _, err := c.admin.CreateVolume(pb.MayAddTenant(c.Context()), volume, client.VolumeOptions{Size: 8 * peering.LeafBytes}); !errors.Is(err, client.ErrExists) {
 		c.must(err)
 	}
 	v, err := c.admin.Open(c.Context(), volume, client.OpenOptions{Write: true})

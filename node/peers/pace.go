@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/node/agent/cached"
@@ -20,7 +21,7 @@ const (
 
 // pace remembers the rates of a prefetch's recent streams. It is safe for concurrent use.
 type pace struct {
-	probed sync.Once
+	probed atomic.Bool
 
 	mu     sync.Mutex
 	recent [2 * route.Width]float64 // guarded by mu: bytes a second
@@ -41,19 +42,21 @@ func (p *pace) record(bytes int64, took time.Duration) (tooSlow bool) {
 // probeCell times one short read from the cell, once for each prefetch. It is for the second agent of a tag, whose
 // streams all come from the first, and so cannot be compared with each other. If the first is slow, all others would be too.
 func (p *pace) probeCell(ctx context.Context, volume *cached.Volume, class string, parts []cached.Part) {
-	p.probed.Do(func() {
-		ctx, cancel := context.WithTimeout(ctx, route.AnswerWithin)
-		defer cancel()
-		parts = parts[:min(len(parts), cached.RunBytes/cached.MaxPartBytes)]
-		began, bytes := time.Now(), int64(0)
-		r := readCell(ctx, volume, class, parts)
-		defer r.close()
-		for _, part := range parts {
-			if _, err := r.next(part); err != nil {
-				return
-			}
-			bytes += part.Len()
+	done := p.probed.Swap(true)
+	if done {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, route.AnswerWithin)
+	defer cancel()
+	parts = parts[:min(len(parts), cached.RunBytes/cached.MaxPartBytes)]
+	began, bytes := time.Now(), int64(0)
+	r := readCell(ctx, volume, class, parts)
+	defer r.close()
+	for _, part := range parts {
+		if _, err := r.next(part); err != nil {
+			return
 		}
-		p.record(bytes/route.Width, time.Since(began))
-	})
+		bytes += part.Len()
+	}
+	p.record(bytes/route.Width, time.Since(began))
 }
