@@ -20,7 +20,7 @@ import (
 func startPeers(t *testing.T, count int) (nodes []*node) {
 	cell := inprocess.Start(t, inprocess.Options{Chunkds: 3, DiskBytes: 256 << 20, TLS: true})
 	admin := cell.Dial()
-	_, err := admin.CreateVolume(pb.MayAddTenant(t.Context()), "acme/model", client.VolumeOptions{Size: 1 << 30})
+	_, err := admin.CreateVolume(pb.MayAddTenant(t.Context()), "acme/model", client.VolumeOptions{Size: 260 << 20})
 	for i := range count {
 		n := &node{TB: t, cell: cell, admin: admin}
 		n.must(err)

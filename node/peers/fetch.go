@@ -103,8 +103,11 @@ func (f *leafFetch) gather(ctx context.Context) error {
 		}
 		err = f.fromPeer(ctx, source)
 		var failure *peerFailure
-		if ctx.Err() != nil || !errors.As(err, &failure) {
+		if !errors.As(err, &failure) {
 			return err
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
 		if failure.fault == lied {
 			f.offer.node.log.Warn("a peer sent data that does not match the tag's digest", "peer", source.Address, "snapshot", f.volume.Name())
@@ -148,6 +151,9 @@ func (f *leafFetch) fromCell(ctx context.Context) error {
 		r := readCell(ctx, f.volume, f.offer.tag.Class, f.missing())
 		err := f.copyFrom(ctx, r, &f.cellBytes)
 		r.close()
+		if err == nil {
+			f.search.succeeded(route.Source{})
+		}
 		if err != errMismatch {
 			return err
 		}

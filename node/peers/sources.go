@@ -132,9 +132,15 @@ func (s *search) failed(source route.Source, why fault) {
 	}
 }
 
-// succeeded records that a peer has completed the leaf. That shows that the data was to be had, so the peers
-// that starved are at fault.
+// succeeded records that a source has completed the leaf. That shows that the data was to be had, so the peers
+// that starved are at fault. If all of several starved, the cell was more likely slow, and the agent must not keep to it.
 func (s *search) succeeded(source route.Source) {
+	if source.IsCell() {
+		if len(s.starved) == 1 {
+			s.avoid(s.starved...)
+		}
+		return
+	}
 	s.avoid(slices.DeleteFunc(s.starved, func(address string) bool { return address == source.Address })...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
