@@ -31,9 +31,9 @@ bench-parquet: build ## an import of Parquet files beside pyarrow, and its memor
 	SUITE=unstable e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples python3 -B e2e/python/bench_parquet.py \
 	  $(if $(CASES),--cases $(CASES)) $(if $(TLS),--tls)
 
-bench-export: build ## a checkpoint's export as safetensors beside that in PyTorch's format, and its memory: [CASES="safetensors bf16 f16 dataset"] [GIB=8] [ROUNDS=3]
+bench-export: build ## a checkpoint's export as safetensors beside that in PyTorch's format, and its memory: [CASES="pytorch safetensors bf16 f16 dataset"] [GIB=8] [RANKS=4] [ROUNDS=3]
 	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_export.py \
-	  $(if $(CASES),--cases $(CASES)) $(if $(GIB),--gib $(GIB)) $(if $(ROUNDS),--rounds $(ROUNDS))
+	  $(if $(CASES),--cases $(CASES)) $(if $(GIB),--gib $(GIB)) $(if $(RANKS),--ranks $(RANKS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
 	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m

@@ -33,7 +33,10 @@ func newRankVolumes(cell *client.Cell, ranks []checkpoint.Rank) *rankVolumes {
 func (r *rankVolumes) read(ctx context.Context, rank int64, p []byte, offset int64) error {
 	volume, err := r.volume(ctx, rank)
 	if err == nil {
-		_, err = volume.ReadAtContext(ctx, p, offset)
+		// A batch of two ranges becomes one read, but starts no read-ahead. That would take tens of MiB for each
+		// rank, and the export has its own reads in flight.
+		half := int64(len(p) / 2)
+		err = volume.ReadBatch(ctx, []client.Range{{Offset: offset, Buf: p[:half]}, {Offset: offset + half, Buf: p[half:]}})
 	}
 	return errs.Wrap(err, "read the data of rank %d", rank)
 }

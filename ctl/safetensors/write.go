@@ -18,7 +18,7 @@ import (
 // and joined.
 const (
 	rangeBytes    = 4 << 20
-	rangesPerFile = 3 // in flight, for each of the files that a directory takes at once
+	rangesPerFile = 4 // in flight, for each of the files that a directory takes at once
 	importWorkers = 12
 )
 

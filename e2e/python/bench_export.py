@@ -1,8 +1,8 @@
 """Measures `checkpoint export --format safetensors` beside the export in PyTorch's format.
 
-Run it with `make bench-export`. Four ranks save a checkpoint of float32 into a throwaway cell of six chunk server
-processes. One tensor has three eighths of it. That tensor and half of the others are divided by columns, and the
-rest by rows. Rates are in MiB of the checkpoint, and include the sync of the files. It prints JSON.
+Run it with `make bench-export`. Several ranks save a checkpoint of float32 into a throwaway cell of six chunk
+server processes. One tensor has three eighths of it. That tensor and half of the others are divided by columns,
+and the rest by rows. Rates are in MiB of the checkpoint, and include the sync of the files. It prints JSON.
 """
 
 import argparse
@@ -27,7 +27,6 @@ from bench_trainer import MIB, command, positive, start_cell
 from local_cell import BINARY, wait_until
 from strake.torch import CheckpointWriter
 
-RANKS = 4
 COLUMNS = 8192
 SMALL_TENSORS = 40
 MODEL = ["--format", "safetensors", "--prefix", "model"]
@@ -37,13 +36,13 @@ CASES = {
 }
 
 
-def save(rank: int, work: Path, mib: int) -> None:
-    dist.init_process_group("gloo", init_method=f"file://{work}/store", rank=rank, world_size=RANKS)
-    mesh, elements = init_device_mesh("cpu", (RANKS,)), mib * MIB // 4 // RANKS
+def save(rank: int, ranks: int, work: Path, mib: int) -> None:
+    dist.init_process_group("gloo", init_method=f"file://{work}/store", rank=rank, world_size=ranks)
+    mesh, elements = init_device_mesh("cpu", (ranks,)), mib * MIB // 4 // ranks
     values = torch.randn(elements * 3 // 8) * 0.02
 
     def tensor(count: int, dimension: int) -> DTensor:
-        local = values[:count].view(-1, COLUMNS // RANKS if dimension else COLUMNS)
+        local = values[:count].view(-1, COLUMNS // ranks if dimension else COLUMNS)
         return DTensor.from_local(local, mesh, [Shard(dimension)])
 
     state = {f"layers.{n}": tensor(elements * 5 // 8 // SMALL_TENSORS, n % 2) for n in range(SMALL_TENSORS)}
@@ -79,6 +78,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--gib", type=positive, default=8, help="size of the checkpoint")
+    parser.add_argument("--ranks", type=int, choices=[1, 2, 4, 8, 16, 32, 64], default=4)
     parser.add_argument("--rounds", type=positive, default=3)
     parser.add_argument("--tls", action="store_true")
     options = parser.parse_args()
@@ -86,12 +86,12 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         start_cell(stack, work, options)
-        torch.multiprocessing.start_processes(save, (work, mib), RANKS, start_method="fork")
+        torch.multiprocessing.start_processes(save, (options.ranks, work, mib), options.ranks, start_method="fork")
         assert command("checkpoint", "ls", "run")["checkpoints"][0]["bytes"] == mib * MIB
-        cases = dict.fromkeys(["pytorch", *options.cases])
-        results = compare({case: functools.partial(export, CASES[case], mib) for case in cases}, options.rounds)
-    for case, figures in results.items():
-        figures["ratio to pytorch"] = ratio(results, case, "pytorch", "mib_per_s")
+        results = compare({case: functools.partial(export, CASES[case], mib) for case in options.cases}, options.rounds)
+    if "pytorch" in results:
+        for case, figures in results.items():
+            figures["ratio to pytorch"] = ratio(results, case, "pytorch", "mib_per_s")
     print(json.dumps(results, indent=2))
 
 

@@ -125,3 +125,5 @@ def test_the_guide_leads_from_a_checkpoint_to_servers(cell, tmp_path):
             wait_until(answers, "the server answers")
             answer, = ask(address, tokenizer().decode(PROMPT[0]))
             assert re.findall(r"w\d+", answer["generated_text"]) == want.split()
+            cache = json.loads(succeed(terminal, "strake cache show -o json"))
+            assert cache["hit_bytes"] > 0 and cache["miss_bytes"] == 0
