@@ -63,6 +63,14 @@ bench-links: build ## only the real servers on shaped links; needs root: [SERVER
 	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=$(or $(SERVERS),18) STRAKE_SHAPED_TLS=$(TLS) \
 	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
 
+bench-peers: build ## twelve nodes prefetch one tag from six servers on shaped links, with caches in TMPDIR; needs root: [MIB=3072] [MBIT=200] [CASES=peers,faults,alone] [ALONE=duration]
+	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=6 STRAKE_SHAPED_NODES=12 STRAKE_SHAPED_TLS=1 \
+	  $(GO) test -exec ./links.sh -run TestReportOfPeers -timeout 1h -args -peers.mib=$(or $(MIB),3072) -peers.mbit=$(or $(MBIT),200) \
+	  -peers.cases=$(or $(CASES),peers,faults,alone) -peers.alone=$(or $(ALONE),0)
+
+simulate-peers: ## what the cell and each agent send, and the leader's load, when a simulated crowd prefetches one tag: [NODES=1000]
+	$(GO) test ./e2e/inprocess -run TestACrowdTakesATagFromItsPeers -count=1 -timeout 0 -v -args -peers.nodes=$(or $(NODES),1000)
+
 bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild in a simulated cell: [CASES=pattern] [SEED=1] [PAUSE=30m]
 	cd e2e/qos && $(GO) test -cpu 1 -run 'Report/$(CASES)' -timeout 0 -args -report -report.seed=$(or $(SEED),1) -report.pause=$(or $(PAUSE),30m)
 

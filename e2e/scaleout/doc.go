@@ -5,5 +5,6 @@
 //
 // `make bench-scale` prints each case as a share of what the hardware allows. It also runs the
 // cases on real processes behind shaped links (links.sh), which shows how far the model can be trusted.
+// `make bench-peers` adds nodes to those links, which prefetch a tag from each other.
 // The tests are small cases that check the same rules.
 package scaleout

@@ -51,15 +51,25 @@ func (b *bench) awaitServers() {
 
 // receivedBySwitch adds up what has come in on the ports of the chunk servers.
 func (b *bench) receivedBySwitch() (total int64) {
-	table, err := os.ReadFile("/proc/net/dev")
-	b.must(err)
-	for line := range strings.Lines(string(table)) {
-		var port, bytes int64
-		if _, err := fmt.Sscanf(strings.TrimSpace(line), "port%d:%d", &port, &bytes); err == nil {
-			total += bytes
-		}
+	for _, bytes := range b.receivedByPort() {
+		total += bytes
 	}
 	return total
+}
+
+// receivedByPort returns what has come in from each host, by its number.
+func (b *bench) receivedByPort() map[int]int64 {
+	table, err := os.ReadFile("/proc/net/dev")
+	b.must(err)
+	received := map[int]int64{}
+	for line := range strings.Lines(string(table)) {
+		var port int
+		var bytes int64
+		if _, err := fmt.Sscanf(strings.TrimSpace(line), "port%d:%d", &port, &bytes); err == nil {
+			received[port] = bytes
+		}
+	}
+	return received
 }
 
 // reportMount has dd write a file through one mount, and read it through another.
