@@ -138,6 +138,8 @@ agent:
   # Directories on each node. Put them on a local NVMe drive other than kubelet's.
   cache: {enabled: true, hostPath: /var/cache/strake, size: 100GiB}
   buffer: {enabled: true, hostPath: /var/lib/strake-buffer, size: 20GiB}
+  # Whether the agents prefetch tags from each other. It needs the cache, and the agents' pods must reach each other's port.
+  peers: {enabled: false, port: 7430}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
   podSecurityContext: {}

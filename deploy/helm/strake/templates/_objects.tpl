@@ -124,6 +124,13 @@
     {{- $_ := unset $agent "readinessProbe" }}
     {{- $_ = set $agent "startupProbe" $plugin.startupProbe }}
   {{- end }}
+  {{- if (.values.peers).enabled }}
+    {{- $port := int .values.peers.port }}
+    {{- include "strake.extend" (list $agent "env" (list (dict "name" "POD_IP" "valueFrom" (dict "fieldRef" (dict "fieldPath" "status.podIP"))))) }}
+    {{- /* The brackets suit both IPv4 and IPv6. */}}
+    {{- include "strake.extend" (list $agent "args" (list (printf "--peer-listen=[$(POD_IP)]:%d" $port))) }}
+    {{- include "strake.extend" (list $agent "ports" (list (dict "name" "peers" "containerPort" $port))) }}
+  {{- end }}
   {{- range $name, $values := pick .values "cache" "buffer" }}
     {{- $prefix := print "STRAKE_AGENT_" (upper $name) }}
     {{- if $values.enabled }}

@@ -11,6 +11,10 @@
     {{- fail "Set cell.address instead of config.STRAKE_CELL." }}
   {{- end }}
 
+  {{- if and ($v.agent.peers).enabled (not $v.agent.cache.enabled) }}
+    {{- fail "agent.peers needs agent.cache, because an agent serves its peers from its cache." }}
+  {{- end }}
+
   {{- $sizes := dict "meta.storage" $v.meta.storage "chunkd.storage" $v.chunkd.storage "agent.cache" $v.agent.cache "agent.buffer" $v.agent.buffer }}
   {{- range $key, $values := $sizes }}
     {{- $size := include "strake.string" $values.size }}

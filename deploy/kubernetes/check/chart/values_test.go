@@ -192,6 +192,13 @@ func TestTheAgentsCacheAndBufferCanBeMovedOrTurnedOff(t *testing.T) {
 	}
 }
 
+func TestTheAgentsCanServeEachOther(t *testing.T) {
+	o := render(t, "agent: {peers: {enabled: true, port: 7500}}")
+	o.expectText(t, agent+pod+"containers agent args", "--peer-listen=[$(POD_IP)]:7500")
+	o.expect(t, agent+pod+"containers agent env POD_IP valueFrom fieldRef fieldPath", "status.podIP")
+	o.expect(t, agent+pod+"containers agent ports peers containerPort", "7500")
+}
+
 func TestAClustersOwnRulesCanBeMet(t *testing.T) {
 	const quota = "ResourceQuota/strake-critical-pods kind"
 	o := render(t, `
@@ -305,7 +312,8 @@ func TestMistakesAreRefusedWithTheirPlace(t *testing.T) {
 		"storageClass: {default: true}":                            "Set chunkd.storage.className to a StorageClass other than strake",
 		"meta: {storage: {className: strake}}":                     "Set meta.storage.className to a StorageClass other than strake",
 
-		"cell: {enabled: false}\ncsi: {enabled: false}": "nothing to install",
+		"agent: {peers: {enabled: true}, cache: {enabled: false}}": "agent.peers needs agent.cache",
+		"cell: {enabled: false}\ncsi: {enabled: false}":            "nothing to install",
 	} {
 		if _, err := template(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", values, err, want)
