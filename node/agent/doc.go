@@ -14,7 +14,8 @@
 //	A2  Nothing that the cache stores has passed through an application's memory, and no
 //	    shard is reported as corrupt because of what that memory holds.
 //	A3  The cache is reached only through an open snapshot or data volume, and each
-//	    tenant gets cache hits only on data that was read from the cell with its own rights.
+//	    tenant gets cache hits only on data that was read from the cell with its own rights,
+//	    or that came from a peer and matches the digest of a tag that the tenant may read.
 //	A4  Whatever a session holds counts against its own, its user's and the agent's limits.
 //
 // Concurrency: each session has one goroutine, which reads a request, runs it and writes

@@ -47,7 +47,7 @@ func withCrowd(t *testing.T, leafBytes int, test func(*crowd)) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New()
 		net.Latency = 100 * time.Microsecond
-		c := &crowd{T: t, cell: inprocess.Start(t, inprocess.Options{Network: net, TLS: true, Chunkds: 3})}
+		c := &crowd{T: t, cell: inprocess.Start(t, inprocess.Options{Network: net, TLS: true, Chunkds: 3, Client: client.Config{WaitForServers: true}})}
 		c.admin = c.cell.Dial()
 		rng := rand.NewChaCha8([32]byte{})
 		// One range crosses the boundary of two leaves, and the last leaf holds only zeros.

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -146,8 +147,16 @@ func (o *offer) joinComplete(ctx context.Context) error {
 	return err
 }
 
-func (o *offer) join(ctx context.Context, volume *cached.Volume, complete bool) (err error) {
-	if o.members, err = peering.Join(ctx, o.tag.Cell, volume.Volume, o.node.address, complete); err == nil {
+// join outlasts the end of a session. After a partition, that could otherwise send many agents to the cell at once.
+func (o *offer) join(ctx context.Context, volume *cached.Volume, complete bool) error {
+	err := o.tag.Cell.Internal().Session().RideOut(ctx, "join the peers of", volume.Name(), func() (err error) {
+		o.members, err = peering.Join(ctx, o.tag.Cell, volume.Volume, o.node.address, complete)
+		if errors.Is(err, errs.LeaseLost) { // the client opens another session
+			return errs.New(errs.Unavailable, "", "%v", err)
+		}
+		return err
+	})
+	if err == nil {
 		close(o.joined)
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"strake/client"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 	"strake/internal/vfs/memfs"
 	"strake/node/agent/cached"
 	"strake/proto/agent/peerpb"
@@ -204,25 +205,18 @@ func TestCorruptBlocksAreNotServed(t *testing.T) {
 	})
 }
 
-func TestAPrefetchWaitsForTheDigest(t *testing.T) {
+func TestAPrefetchOutlastsAnOutageOfTheLeader(t *testing.T) {
 	withCrowd(t, smallLeaf, func(c *crowd) {
-		c.tag("acme/model", "v2", client.Range{Offset: c.data[0].Offset, Buf: c.data[0].Buf})
+		c.newAgent().prefetch(model)
 		a := c.newAgent()
-		tag := a.open("acme/model@v2")
-		defer tag.Volume.Close()
-		for _, server := range c.cell.Chunkds {
-			server.Pause()
-		}
+		tag := a.open(model)
 		tag.Open = func(context.Context) (*cached.Volume, error) { return tag.Volume, nil }
+		c.must(c.cell.Metas[0].Stop())
 		p, err := a.Prefetch(c.Context(), tag)
 		c.must(err)
-		if progress, err := p.Wait(c.Context(), 100*time.Millisecond); progress.Digest == nil || err != nil {
-			c.Errorf("the prefetch does not show its wait: %+v, %v", progress, err)
-		}
-		for _, server := range c.cell.Chunkds {
-			server.Resume()
-		}
-		if done := a.finish(p); done.WithoutPeers != "" || done.Digest != nil {
+		time.Sleep(3 * pb.MaxLeavesWait)
+		c.cell.Metas[0].Start()
+		if done := a.finish(p); done.WithoutPeers != "" {
 			c.Errorf("the prefetch has ended with %+v", done)
 		}
 	})
@@ -240,6 +234,7 @@ func TestATagThatCannotGetADigestComesFromTheCell(t *testing.T) {
 }
 
 func TestOnlyAPinnedTagStaysOnOffer(t *testing.T) {
+	skiptest.Long(t, "a cell runs for 22 minutes of fake time")
 	withCrowd(t, smallLeaf, func(c *crowd) {
 		a := c.newAgent()
 		p := a.begin(model)

@@ -123,10 +123,10 @@ func (s *sender) sendRanges(ctx context.Context, ranges []*peerpb.Range) error {
 		return err
 	}
 	defer release()
+	buf := make([]byte, cached.MaxPartBytes) // Send encodes a copy, and the server has no handler that keeps messages
 	for _, r := range ranges {
 		for done := int64(0); done < r.Length; done += cached.MaxPartBytes {
-			// gRPC may keep a message after Send, so each needs a buffer of its own.
-			data := make([]byte, min(r.Length-done, cached.MaxPartBytes))
+			data := buf[:min(r.Length-done, cached.MaxPartBytes)]
 			if err := s.read(ctx, volume, r.Offset+done, data); err != nil {
 				return err
 			}

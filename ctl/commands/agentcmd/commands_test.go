@@ -76,7 +76,13 @@ func startCell(t *testing.T, cfg *agent.Config) (dir string) {
 	c, err := client.Dial(t.Context(), client.Config{Addresses: cell.Address})
 	must(t, err)
 	defer c.Close()
-	_, err = c.CreateVolume(t.Context(), "data", client.VolumeOptions{Size: 64 << 20})
+	createTag(t, c)
+	return dir
+}
+
+// createTag creates data@v1.
+func createTag(t *testing.T, c *client.Cell) {
+	_, err := c.CreateVolume(t.Context(), "data", client.VolumeOptions{Size: 64 << 20})
 	must(t, err)
 	v, err := c.Open(t.Context(), "data", client.OpenOptions{Write: true})
 	must(t, err)
@@ -84,12 +90,12 @@ func startCell(t *testing.T, cfg *agent.Config) (dir string) {
 	must(t, errors.Join(err, v.Close()))
 	_, err = c.CreateTags(t.Context(), "data@v1")
 	must(t, err)
-	return dir
 }
 
 func TestPrefetchPinAndUnpinThroughTheAgentOfADevCell(t *testing.T) {
 	startCell(t, &agent.Config{CacheDir: t.TempDir(), CacheBytes: 8 << 20})
 	expect(t, "prefetch data@v1", 0, "data@v1 is cached: 1.0 MiB fetched")
+	expect(t, "cache show -o json", 0, `"cell_bytes": 1048576`)
 	expect(t, "prefetch strake://data@v1 --pin -o json", 0, `"cached_bytes": 1048576`)
 	expect(t, "cache show", 0, "data@v1")
 	expect(t, "cache unpin data@v1", 0, "unpinned")
@@ -127,8 +133,10 @@ func TestServeExportsMetricsAndKeepsItsCacheWhenKilled(t *testing.T) {
 		must(t, err)
 		text, err := io.ReadAll(reply.Body)
 		must(t, errors.Join(err, reply.Body.Close()))
-		if want := `strake_agent_stall_seconds_total{job_name="strake-cli"} 0`; !bytes.Contains(text, []byte(want)) {
-			t.Errorf("the metrics lack %s", want)
+		for _, want := range []string{`strake_agent_stall_seconds_total{job_name="strake-cli"} 0`, "strake_cache_peer_bytes_total 0"} {
+			if !bytes.Contains(text, []byte(want)) {
+				t.Errorf("the metrics lack %s", want)
+			}
 		}
 		kill()
 	}
