@@ -41,7 +41,7 @@ def save(rank: int, ranks: int, work: Path, mib: int) -> None:
     mesh, elements = init_device_mesh("cpu", (ranks,)), mib * MIB // 4 // ranks
     values = torch.randn(elements * 3 // 8) * 0.02
 
-    def tensor(count: int, dimension: int) -> DTensor:
+    def tensor(count: int, dimension: int) -> object:
         local = values[:count].view(-1, COLUMNS // ranks if dimension else COLUMNS)
         return DTensor.from_local(local, mesh, [Shard(dimension)])
 

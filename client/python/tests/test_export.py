@@ -137,9 +137,9 @@ def test_tensors_of_every_type_and_layout_keep_their_bits(name, tmp_path):
 def near_every_tie(dtype):
     """Return values of float32 or float64 at and beside every value of 16 bits and every tie between two."""
     if dtype == torch.float32:  # Ties of subnormal float16 have their last set bit higher up, so they are here too.
-        ties, bits = torch.arange(-1 << 19, 1 << 19, dtype=torch.int32) << 12, torch.int32
+        ties = torch.arange(-1 << 19, 1 << 19, dtype=torch.int32) << 12
     else:
-        ties, bits = near_every_tie(torch.float32)[::3].double().view(torch.int64), torch.int64
+        ties = near_every_tie(torch.float32)[::3].double().view(torch.int64)
     return torch.stack([ties, ties + 1, ties - 1], dim=1).flatten().view(dtype)
 
 
