@@ -43,13 +43,11 @@ type Piece struct {
 
 // DecodeContents decodes the metadata of a checkpoint. Errors: Version.
 func DecodeContents(p []byte, ranks []checkpoint.Rank) (*Contents, error) {
-	value, _, err := unpickle(p)
-	pair := asObject(value).items
-	if err != nil || len(pair) != 2 || pair[0] != int64(version) || asObject(pair[1]).class != "Metadata" {
-		why := cmp.Or(err, errors.New("it has another version or content"))
-		return nil, errs.New(errs.Version, "", "it is not a PyTorch checkpoint of format version %d: %v", version, why).WithHint("load it with the library that saved it")
+	root, _, err := decodeRoot(p)
+	if err != nil {
+		return nil, err
 	}
-	entries := func(dict string) []any { return asObject(asObject(pair[1]).attribute(dict)).items }
+	entries := func(dict string) []any { return asObject(root.attribute(dict)).items }
 	c := &Contents{ranks: ranks, described: map[string]*object{}, stored: map[string][][2]any{}}
 	for entry := range slices.Chunk(entries("state_dict_metadata"), 2) {
 		name, _ := entry[0].(string)

@@ -76,7 +76,7 @@ func TestAPrivateDirectoryIsOnlyItsOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.close()
-	if err := errors.Join(d.write(metadataFile, func(io.Writer) error { return nil }), d.complete(nil)); err != nil {
+	if err := errors.Join(d.write(metadataFile, func(io.Writer) error { return nil }), d.complete(nil, metadataFile)); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{path, filepath.Join(path, metadataFile)} {
@@ -103,7 +103,7 @@ func TestADirectoryIsReusedOnlyAfterAnInterruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := open(nil)
-	err := errors.Join(d.write(metadataFile, empty), d.complete(nil))
+	err := errors.Join(d.write(metadataFile, empty), d.complete(nil, metadataFile))
 	d.close()
 	if left, _ := os.ReadDir(path); err != nil || len(left) != 1 || left[0].Name() != metadataFile {
 		t.Fatalf("the directory has %v, %v", left, err)

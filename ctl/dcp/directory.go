@@ -73,9 +73,9 @@ func (d directory) write(name string, content func(io.Writer) error) error {
 	return fileError(errors.Join(err, f.Close()))
 }
 
-// complete renames the data files to their final names, and the metadata file last.
-func (d directory) complete(files []string) error {
-	for _, names := range [][]string{files, {metadataFile}} {
+// complete renames the data files to their final names, and then the one that makes the export whole.
+func (d directory) complete(files []string, last string) error {
+	for _, names := range [][]string{files, {last}} {
 		for _, name := range names {
 			if err := os.Rename(filepath.Join(d.Name(), name+partial), filepath.Join(d.Name(), name)); err != nil {
 				return fileError(err)

@@ -91,7 +91,7 @@ func Write(ctx context.Context, from Source, dir string, progress func(int64)) e
 	if err := d.write(metadataFile, func(w io.Writer) error { _, err := w.Write(m.encode()); return err }); err != nil {
 		return err
 	}
-	return d.complete(files)
+	return d.complete(files, metadataFile)
 }
 
 // copyRank writes a rank's items, and records where they are.

@@ -2,13 +2,9 @@ package dcp
 
 import (
 	"context"
-	"errors"
 	"io"
-	"os"
-	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 )
 
 // fileConcurrency lets other files be written while one is synced.
@@ -36,22 +32,5 @@ func WriteFiles(ctx context.Context, dir string, names []string, content func(ct
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	last := len(names) - 1
-	if err := d.publish(names[:last]); err != nil {
-		return err
-	}
-	return d.publish(names[last:])
-}
-
-// publish durably gives files their final names.
-func (d directory) publish(names []string) error {
-	for _, name := range names {
-		if err := os.Rename(filepath.Join(d.Name(), name+partial), filepath.Join(d.Name(), name)); err != nil {
-			return fileError(err)
-		}
-	}
-	if err := d.Sync(); !errors.Is(err, unix.EINVAL) { // not every file system syncs directories
-		return fileError(err)
-	}
-	return nil
+	return d.complete(names[:len(names)-1], names[len(names)-1])
 }

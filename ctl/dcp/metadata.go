@@ -36,16 +36,25 @@ type item struct {
 	at, length          int64 // in the rank's exported file
 }
 
-// decodeMetadata also checks that the ranks hold all the data that the metadata describes. Errors: Version,
-// Corrupt.
-func decodeMetadata(p []byte, ranks []checkpoint.Rank) (*metadata, error) {
+// decodeRoot returns the Metadata in a pickle, and the place of the pickle's last instruction. Error: Version.
+func decodeRoot(p []byte) (root *object, stop int, _ error) {
 	value, stop, err := unpickle(p)
 	pair := asObject(value).items
 	if err != nil || len(pair) != 2 || pair[0] != int64(version) || asObject(pair[1]).class != "Metadata" || asObject(pair[1]).memo == 0 {
 		why := cmp.Or(err, errors.New("it has another version or content"))
-		return nil, errs.New(errs.Version, "", "it is not a PyTorch checkpoint of format version %d: %v", version, why).WithHint("load it with the library that saved it")
+		return nil, 0, errs.New(errs.Version, "", "it is not a PyTorch checkpoint of format version %d: %v", version, why).WithHint("load it with the library that saved it")
 	}
-	m := &metadata{pickle: p[:stop:stop], root: asObject(pair[1])}
+	return asObject(pair[1]), stop, nil
+}
+
+// decodeMetadata also checks that the ranks hold all the data that the metadata describes. Errors: Version,
+// Corrupt.
+func decodeMetadata(p []byte, ranks []checkpoint.Rank) (*metadata, error) {
+	root, stop, err := decodeRoot(p)
+	if err != nil {
+		return nil, err
+	}
+	m := &metadata{pickle: p[:stop:stop], root: root}
 	if err = m.readItems(ranks); err == nil {
 		err = m.checkWhole()
 	}
