@@ -101,7 +101,9 @@ func (f *leafFetch) gather(ctx context.Context) error {
 		if source.IsCell() {
 			return f.fromCell(ctx)
 		}
-		err = f.fromPeer(ctx, source)
+		s := f.openStream(ctx, source)
+		err = f.fromPeer(ctx, s, source)
+		s.close()
 		var failure *peerFailure
 		if !errors.As(err, &failure) {
 			return err
@@ -115,15 +117,13 @@ func (f *leafFetch) gather(ctx context.Context) error {
 			f.offer.node.failedTransfers.Add(1)
 			f.offer.node.log.Info("leaving a peer", "peer", source.Address, "snapshot", f.volume.Name(), "err", err)
 		}
-		f.search.failed(source, failure.fault)
+		f.search.failed(source, failure.fault, 2*s.parts > len(f.staging.Parts))
 	}
 }
 
 // fromPeer returns a *peerFailure if another source may succeed.
-func (f *leafFetch) fromPeer(ctx context.Context, source route.Source) error {
+func (f *leafFetch) fromPeer(ctx context.Context, s *stream, source route.Source) error {
 	alone := f.peerBytes == 0
-	s := f.openStream(ctx, source)
-	defer s.close()
 	err := f.copyFrom(ctx, s, &f.peerBytes)
 	if err == nil {
 		f.search.succeeded(source)

@@ -12,31 +12,62 @@ import (
 )
 
 const (
-	// A stream is too slow below minStreamRate bytes a second, or if a recent one was slowFactor times as fast.
-	minStreamRate = 256 << 10
-	slowFactor    = 8
+	// A peer is too slow below minPeerRate bytes a second, or if the prefetch was recently slowFactor times as fast. A peer
+	// usually supplies one of route.Width streams, and after a failure it may have four times its usual callers.
+	minPeerRate = 256 << 10
+	slowFactor  = 4 * route.Width
 	// minSampleBytes keeps buffers from deciding the rate of a short stream.
 	minSampleBytes = 16 << 20
 )
 
-// pace remembers the rates of a prefetch's recent streams. It is safe for concurrent use.
+// pace compares each peer with the whole prefetch. It counts all streams of a peer together, because they share its
+// link and its sources unevenly. It is safe for concurrent use.
 type pace struct {
 	probed atomic.Bool
 
-	mu     sync.Mutex
-	recent [2 * route.Width]float64 // guarded by mu: bytes a second
-	count  int                      // guarded by mu
+	mu      sync.Mutex // guards all below
+	total   int64
+	byPeer  map[string]int64
+	recent  [2 * route.Width]float64 // rates of the whole prefetch, in bytes a second
+	samples int
 }
 
-// record adds a stream's rate, and reports whether it is too slow.
-func (p *pace) record(bytes int64, took time.Duration) (tooSlow bool) {
-	rate := float64(bytes) / max(took, time.Microsecond).Seconds()
+// reading is what had arrived at some time.
+type reading struct {
+	at            time.Time
+	total, ofPeer int64
+}
+
+func (p *pace) add(peer string, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	tooSlow = rate < max(minStreamRate, slices.Max(p.recent[:])/slowFactor)
-	p.recent[p.count%len(p.recent)] = rate
-	p.count++
-	return tooSlow
+	p.total += int64(bytes)
+	p.byPeer[peer] += int64(bytes)
+}
+
+func (p *pace) read(peer string) reading {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return reading{time.Now(), p.total, p.byPeer[peer]}
+}
+
+// record adds a rate of the whole prefetch.
+func (p *pace) record(bytes int64, took time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.recent[p.samples%len(p.recent)] = rateOf(bytes, took)
+	p.samples++
+}
+
+// tooSlow judges what a peer has sent while a stream waited for it.
+func (p *pace) tooSlow(bytes int64, waited time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return rateOf(bytes, waited) < max(minPeerRate, slices.Max(p.recent[:])/slowFactor)
+}
+
+func rateOf(bytes int64, took time.Duration) float64 {
+	return float64(bytes) / max(took, time.Microsecond).Seconds()
 }
 
 // probeCell times one short read from the cell, once for each prefetch. It is for the second agent of a tag, whose
@@ -58,5 +89,5 @@ func (p *pace) probeCell(ctx context.Context, volume *cached.Volume, class strin
 		}
 		bytes += part.Len()
 	}
-	p.record(bytes/route.Width, time.Since(began))
+	p.record(bytes, time.Since(began))
 }

@@ -76,9 +76,9 @@ func TestARunOfDeadPeersSendsOneAgentToTheCell(t *testing.T) {
 }
 
 func TestASlowFirstAgentIsLeft(t *testing.T) {
-	withCrowd(t, 2<<20, func(c *crowd) {
-		c.newAgentWith("acme", 2*MinRate, memfs.New(memfs.Options{})).prefetch(model)
-		if _, cellBytes, took := c.prefetchTogether(1); cellBytes == 0 || took > 4*time.Second {
+	withCrowd(t, 2<<20, func(c *crowd) { // The first agent alone would take 10 s.
+		c.newAgentWith("acme", MinRate, memfs.New(memfs.Options{})).prefetch(model)
+		if _, cellBytes, took := c.prefetchTogether(1); cellBytes == 0 || took > 6*time.Second {
 			c.Errorf("the cell sent %d bytes, and the prefetch took %v", cellBytes, took)
 		}
 	})

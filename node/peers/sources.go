@@ -14,8 +14,11 @@ import (
 const (
 	// avoidFor is how long a prefetch skips a peer that has failed. It skips one that has lied for good.
 	avoidFor = time.Minute
-	// maxTries is how often a leaf is taken from a source whose bytes are withdrawn.
-	maxTries = 2
+	// maxTries is how often a leaf is taken from a source whose bytes are withdrawn. Once a lie is found, each relay
+	// between the liar and this agent may withdraw a few bytes again. An attempt that got more than half of the leaf
+	// counts as costlyTry.
+	maxTries  = 8
+	costlyTry = maxTries / 2
 	// An agent that leaves a peer which waits for its own source gains little, and adds to the load upstream. Such a
 	// peer gets firstGrace further periods of its route's wait, and each next one of a leaf graceFactor times as many.
 	firstGrace  = 2
@@ -52,7 +55,7 @@ type sources struct {
 }
 
 func newSources(members *peering.Membership) *sources {
-	return &sources{members: members, liars: map[string]bool{}, avoided: map[string]time.Time{}}
+	return &sources{members: members, pace: pace{byPeer: map[string]int64{}}, liars: map[string]bool{}, avoided: map[string]time.Time{}}
 }
 
 func (s *sources) avoid(addresses ...string) {
@@ -113,11 +116,15 @@ func (s *search) next(ctx context.Context) (route.Source, error) {
 	}
 }
 
-func (s *search) failed(source route.Source, why fault) {
-	if why == retracted {
-		s.tries[source]++
-	} else {
+// failed records why a source was left. costly says that it had sent more than half of the leaf.
+func (s *search) failed(source route.Source, why fault, costly bool) {
+	switch {
+	case why != retracted:
 		s.tries[source] = maxTries
+	case costly:
+		s.tries[source] += costlyTry
+	default:
+		s.tries[source]++
 	}
 	switch {
 	case why == lied:

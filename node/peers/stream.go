@@ -30,9 +30,11 @@ type stream struct {
 	err     error                      // why the call ended; io.EOF if the peer vouches for the bytes
 	pending []byte                     // received, but not returned yet
 	buf     []byte
+	parts   int // how many were asked of it
 
 	// The peer is judged after each period. Only the time spent waiting for it counts, so that this
 	// agent's own disk does not make it look slow.
+	peer    string
 	pace    *pace
 	probe   func()        // runs before a peer is judged
 	length  time.Duration // of a period
@@ -42,8 +44,7 @@ type stream struct {
 }
 
 type period struct {
-	began    time.Time
-	bytes    int64
+	began    reading
 	waited   time.Duration
 	upstream time.Duration // the part of waited in which the peer waited for its own source
 }
@@ -54,8 +55,8 @@ func (f *leafFetch) openStream(ctx context.Context, source route.Source) *stream
 	members, missing, node := f.offer.members, f.missing(), f.offer.node
 	self := members.List().Self
 	request := &peerpb.ReadLeafRequest{Tag: uint64(f.offer.id), Proof: members.Proof(), Ranges: rangesOf(missing), Class: f.class, Ticket: uint64(self.Ticket)}
-	s := &stream{cancel: cancel, replies: make(chan *peerpb.ReadLeafReply, 1), pace: &f.sources.pace,
-		length: source.Wait, grace: f.search.grace, period: period{began: time.Now()}}
+	s := &stream{cancel: cancel, replies: make(chan *peerpb.ReadLeafReply, 1), peer: source.Address, pace: &f.sources.pace,
+		length: source.Wait, grace: f.search.grace, period: period{began: f.sources.pace.read(source.Address)}}
 	s.probe = func() {
 		if self.Rank == 1 {
 			s.pace.probeCell(ctx, f.volume, f.offer.tag.Class, missing)
@@ -111,6 +112,7 @@ func (n *Node) call(ctx context.Context, address string, dscp uint8, request *pe
 }
 
 func (s *stream) next(p cached.Part) ([]byte, error) {
+	s.parts++
 	want := int(p.Len())
 	for s.buf = s.buf[:0]; len(s.buf) < want; {
 		if len(s.pending) == 0 {
@@ -166,6 +168,7 @@ func (s *stream) receive() error {
 				return &peerFailure{broken, errors.New("it sent a part of a block")}
 			}
 			s.pending = reply.Data
+			s.pace.add(s.peer, len(reply.Data))
 			s.period.add(reply, time.Since(began))
 		case <-time.After(route.AnswerWithin):
 			return &peerFailure{broken, fmt.Errorf("it has not responded for %v", route.AnswerWithin)}
@@ -175,7 +178,6 @@ func (s *stream) receive() error {
 }
 
 func (p *period) add(reply *peerpb.ReadLeafReply, waited time.Duration) {
-	p.bytes += int64(len(reply.Data))
 	p.waited += waited
 	if reply.Waiting {
 		p.upstream += waited
@@ -194,16 +196,19 @@ func (s *stream) ending() error {
 	return &peerFailure{broken, s.err}
 }
 
-// judge ends a period, and fails if the peer has sent too little in it.
+// judge ends a period, and fails if the peer has sent too little in it and in the one before. A single slow period
+// may be due to lost packets.
 func (s *stream) judge() error {
+	last, now := s.period, s.pace.read(s.peer)
+	s.pace.record(now.total-last.began.total, now.at.Sub(last.began.at))
 	s.probe()
-	last := s.period
-	s.period = period{began: time.Now()}
-	switch tooSlow := s.pace.record(last.bytes, last.waited); {
-	case !tooSlow:
+	s.period = period{began: s.pace.read(s.peer)}
+	sent := now.ofPeer - last.began.ofPeer
+	switch {
+	case !s.pace.tooSlow(sent, last.waited):
 		s.strikes = 0
-	case last.upstream < last.waited/2:
-		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(last.bytes)), last.waited.Round(time.Millisecond))}
+	case s.strikes > 0 && last.upstream < last.waited/2:
+		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(sent)), last.waited.Round(time.Millisecond))}
 	case s.strikes == s.grace:
 		return &peerFailure{starved, errors.New("it waits too long for its own source")}
 	default:
@@ -213,8 +218,8 @@ func (s *stream) judge() error {
 }
 
 func (s *stream) close() {
-	if s.bytes >= minSampleBytes {
-		s.pace.record(s.bytes, time.Since(s.began))
+	if now := s.pace.read(s.peer); now.total-s.began.total >= minSampleBytes {
+		s.pace.record(now.total-s.began.total, now.at.Sub(s.began.at))
 	}
 	s.cancel()
 	for range s.replies {
