@@ -40,11 +40,14 @@ type item struct {
 func decodeRoot(p []byte) (root *object, stop int, _ error) {
 	value, stop, err := unpickle(p)
 	pair := asObject(value).items
-	if err != nil || len(pair) != 2 || pair[0] != int64(version) || asObject(pair[1]).class != "Metadata" || asObject(pair[1]).memo == 0 {
-		why := cmp.Or(err, errors.New("it has another version or content"))
-		return nil, 0, errs.New(errs.Version, "", "it is not a PyTorch checkpoint of format version %d: %v", version, why).WithHint("load it with the library that saved it")
+	if err != nil || len(pair) != 2 || pair[0] != int64(version) || asObject(pair[1]).class != "Metadata" {
+		return nil, 0, errOtherFormat(cmp.Or(err, errors.New("it has another version or content")))
 	}
 	return asObject(pair[1]), stop, nil
+}
+
+func errOtherFormat(why error) error {
+	return errs.New(errs.Version, "", "it is not a PyTorch checkpoint of format version %d: %v", version, why).WithHint("load it with the library that saved it")
 }
 
 // decodeMetadata also checks that the ranks hold all the data that the metadata describes. Errors: Version,
@@ -53,6 +56,9 @@ func decodeMetadata(p []byte, ranks []checkpoint.Rank) (*metadata, error) {
 	root, stop, err := decodeRoot(p)
 	if err != nil {
 		return nil, err
+	}
+	if root.memo == 0 {
+		return nil, errOtherFormat(errors.New("its pickle has no name for the metadata"))
 	}
 	m := &metadata{pickle: p[:stop:stop], root: root}
 	if err = m.readItems(ranks); err == nil {
