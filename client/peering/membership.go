@@ -22,6 +22,8 @@ const (
 	retryEvery = 5 * time.Second
 	// minRefresh is the least time between two announcements that Refresh causes.
 	minRefresh = 2 * time.Second
+	// checkEvery is how often a member checks whether the leader has forgotten it.
+	checkEvery = 10 * time.Second
 )
 
 // Membership announces an agent as one that has or fetches a tag, until it is closed. It outlasts changes of leader and
@@ -60,11 +62,12 @@ func Join(ctx context.Context, cell *client.Cell, tag *client.Volume, address st
 	m.verifier.Cell, m.verifier.Credentials = s.Cell(), cell.Internal().Credentials()
 	m.complete.Store(complete)
 	m.last.Store(&announced{})
+	known := m.incarnation()
 	if err := m.announce(ctx, 0); err != nil {
 		return nil, errs.Wrap(err, "join the peers of %s", tag.Name())
 	}
 	ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
-	m.renewing.Go(func() { m.renew(ctx) })
+	m.renewing.Go(func() { m.renew(ctx, known) })
 	return m, nil
 }
 
@@ -113,13 +116,26 @@ func (m *Membership) Close() {
 	_, _ = m.leader.Announce(ctx, request)
 }
 
-// renew repeats the announcement until ctx ends.
-func (m *Membership) renew(ctx context.Context) {
+// incarnation is a session in a leader's term. The leader forgets a member when either changes.
+type incarnation struct {
+	session layout.SessionID
+	term    uint64
+}
+
+func (m *Membership) incarnation() incarnation { return incarnation{m.session.ID(), m.session.Term()} }
+
+// renew repeats the announcement until ctx ends. known is the incarnation of the first one.
+func (m *Membership) renew(ctx context.Context, known incarnation) {
 	for delay := m.last.Load().renew; ; {
-		task.WaitFor(ctx, m.session.RT, m.wake, delay)
+		for ; delay > 0 && m.incarnation() == known; delay -= checkEvery {
+			if task.WaitFor(ctx, m.session.RT, m.wake, min(delay, checkEvery)) || ctx.Err() != nil {
+				break
+			}
+		}
 		if ctx.Err() != nil {
 			return
 		}
+		known = m.incarnation()
 		err := m.announce(ctx, 0)
 		delay = m.last.Load().renew
 		if err != nil && errs.KindOf(err) != errs.NotFound { // a removed tag is not worth a hurry

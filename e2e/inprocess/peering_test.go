@@ -129,6 +129,24 @@ func TestAgentsFindEachOtherAgainAfterAChangeOfLeader(t *testing.T) {
 	})
 }
 
+func TestANewLeaderSoonHearsOfAnAgentWithManyTags(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3, Metas: 3, Timing: patient})
+		admin, holder := c.Dial(), c.Dial()
+		createTagged(t, admin, "v", "t", pattern(1, block))
+		for port := range 10 { // The last of these memberships is renewed only every few minutes.
+			join(t, holder, "v@t", fmt.Sprint("other:", port+1))
+		}
+		join(t, holder, "v@t", "holder:1").SetComplete(true)
+		time.Sleep(peers.RenewEvery)
+		stopLeader(t, c, admin)
+		time.Sleep(peers.RenewEvery + time.Second)
+		if list := join(t, admin, "v@t", "late:1").List(); list.Self.Rank != 11 {
+			t.Errorf("an agent that joins after 11 others has %v", list)
+		}
+	})
+}
+
 func TestOnlyTheReadersOfATagAreItsPeers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := start(t, Options{Chunkds: 3, TLS: true, Timing: patient}), t.Context()

@@ -27,6 +27,7 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
 		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx), Objectives: objective.Objectives(s.store.View()),
+		Term: s.leader.Sessions.Term(),
 	}, nil
 }
 
@@ -56,7 +57,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	vacate := slices.Concat(repair.ToVacateOrLeave(view, id, &s.leader.Reports, s.leader.Allocator.ShouldLeave),
 		s.names.ToSeal(view, id), s.leader.Vacating.Of(view, id))
 	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(vacate),
-		QosChanges: view.VolumeQoSChanges(), Objectives: objective.Objectives(view)}, nil
+		QosChanges: view.VolumeQoSChanges(), Objectives: objective.Objectives(view), Term: s.leader.Sessions.Term()}, nil
 }
 
 // CloseSession implements pb.MetaServer.

@@ -51,6 +51,13 @@ func (t *Table) Begin(term uint64, all []state.Session) {
 	}
 }
 
+// Term returns the term that began last.
+func (t *Table) Term() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nextID >> 32
+}
+
 func newMailbox() *mailbox { return &mailbox{changed: make(chan struct{})} }
 
 // End ends the term, and makes waiting callers fail with NotLeader, so that they retry at the next leader.

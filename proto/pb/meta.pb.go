@@ -3604,6 +3604,7 @@ type OpenSessionReply struct {
 	Cell          uint64                 `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
 	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`         // that the caller is confined to; empty: none
 	Objectives    []*Objective           `protobuf:"bytes,5,rep,name=objectives,proto3" json:"objectives,omitempty"` // that the client measures its calls against
+	Term          uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`            // the leader's Raft term
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3671,6 +3672,13 @@ func (x *OpenSessionReply) GetObjectives() []*Objective {
 		return x.Objectives
 	}
 	return nil
+}
+
+func (x *OpenSessionReply) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
 }
 
 type KeepSessionRequest struct {
@@ -3926,6 +3934,7 @@ type KeepSessionReply struct {
 	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
 	RemovedPins   []uint64               `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
 	Objectives    []*Objective           `protobuf:"bytes,6,rep,name=objectives,proto3" json:"objectives,omitempty"`                              // as in OpenSessionReply
+	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`                                         // as in OpenSessionReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4000,6 +4009,13 @@ func (x *KeepSessionReply) GetObjectives() []*Objective {
 		return x.Objectives
 	}
 	return nil
+}
+
+func (x *KeepSessionReply) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
 }
 
 type CloseSessionRequest struct {
@@ -12346,7 +12362,7 @@ const file_meta_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
 	"\ajanitor\x18\x03 \x01(\bR\ajanitor\x12-\n" +
-	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"\xaf\x01\n" +
+	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"\xc3\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rR\x05ttlMs\x12\x12\n" +
@@ -12354,7 +12370,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12>\n" +
 	"\n" +
 	"objectives\x18\x05 \x03(\v2\x1e.strake.objective.v1.ObjectiveR\n" +
-	"objectives\"\xc7\x02\n" +
+	"objectives\x12\x12\n" +
+	"\x04term\x18\x06 \x01(\x04R\x04term\"\xc7\x02\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
@@ -12384,7 +12401,7 @@ const file_meta_proto_rawDesc = "" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
 	"\aBARRIER\x10\x03\x12\v\n" +
 	"\aCOLLECT\x10\x04\x12\b\n" +
-	"\x04WAKE\x10\x05\"\xf9\x01\n" +
+	"\x04WAKE\x10\x05\"\x8d\x02\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
@@ -12394,7 +12411,8 @@ const file_meta_proto_rawDesc = "" +
 	"\fremoved_pins\x18\x05 \x03(\x04R\vremovedPins\x12>\n" +
 	"\n" +
 	"objectives\x18\x06 \x03(\v2\x1e.strake.objective.v1.ObjectiveR\n" +
-	"objectives\"\x92\x01\n" +
+	"objectives\x12\x12\n" +
+	"\x04term\x18\a \x01(\x04R\x04term\"\x92\x01\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\x124\n" +

@@ -74,6 +74,7 @@ type Session struct {
 
 	cell   layout.CellID
 	id     atomic.Uint64
+	term   atomic.Uint64
 	ttl    atomic.Int64 // a time.Duration
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -119,6 +120,7 @@ func (s *Session) open(ctx context.Context) (*pb.OpenSessionReply, error) {
 	if err == nil {
 		s.learnObjectives(r.Objectives)
 		s.id.Store(r.Session)
+		s.term.Store(r.Term)
 		s.ttl.Store(int64(time.Duration(r.TtlMs) * time.Millisecond))
 	}
 	return r, err
@@ -135,6 +137,9 @@ func (s *Session) Start() {
 
 // ID returns the current session's ID. It changes when an expired session is replaced.
 func (s *Session) ID() layout.SessionID { return layout.SessionID(s.id.Load()) }
+
+// Term returns the term of the leader that last opened or renewed the session.
+func (s *Session) Term() uint64 { return s.term.Load() }
 
 // Cell returns the ID of the cell.
 func (s *Session) Cell() layout.CellID { return s.cell }
@@ -179,6 +184,7 @@ func (s *Session) keepAlive() error {
 		s.noteAnswer(err)
 		switch errs.KindOf(err) {
 		case errs.OK:
+			s.term.Store(r.Term)
 			s.callReport.acknowledged()
 			s.learnObjectives(r.Objectives)
 			if s.Conn != nil {
