@@ -75,9 +75,10 @@ func TestAPrefixSelectsAndNamesTensors(t *testing.T) {
 		saved, prefix, want string
 		kind                errs.Kind
 	}{
-		{"model.w model_ema.w", "model", "map[w:model.w] []", errs.OK},
-		{"model.w model_ema.w", "model.", "map[w:model.w] []", errs.OK},
-		{"ema/w net/w", "ema/", "map[w:ema/w] []", errs.OK},
+		{"model.w model_ema.w", "model", "map[w:model.w] ", errs.OK},
+		{"model.w model.b", "model.", "map[b:model.b w:model.w] []", errs.OK},
+		{"ema/w net/w", "ema/", "map[w:ema/w] ", errs.OK},
+		{"lm_head.w model.w", "model", `--prefix left out tensors such as "lm_head.w" (1 in all)`, errs.OK},
 		{"model.w lm_head.w", "", "map[lm_head.w:lm_head.w model.w:model.w] []", errs.OK},
 		{"_orig_mod.a._checkpoint_wrapped_module._orig_mod.my_orig_mod.w", "", "map[a.my_orig_mod.w:", errs.OK},
 		{"m._orig_mod.module.w", "m", `[all names begin with "module."`, errs.OK},
@@ -95,6 +96,9 @@ func TestAPrefixSelectsAndNamesTensors(t *testing.T) {
 		if got := fmt.Sprint(s.saved, s.notes, err); errs.KindOf(err) != c.kind || !strings.Contains(got, c.want) {
 			t.Errorf("%q of %s: got %s, want %s", c.prefix, c.saved, got, c.want)
 		}
+	}
+	if s, err := selectTensors(&dcp.Contents{Tensors: []string{"model.w", "optimizer.w"}, Nested: true}, "model"); err != nil || s.notes != nil {
+		t.Errorf("one key of a nested state: got %v, %v", s.notes, err)
 	}
 }
 

@@ -35,9 +35,11 @@ func selectTensors(c *dcp.Contents, prefix string) (s selection, _ error) {
 	}
 	s.saved = map[string]string{}
 	allInModule := true
+	var others []string
 	for _, saved := range c.Tensors {
 		rest, found := strings.CutPrefix(saved, prefix)
 		if !found {
+			others = append(others, saved)
 			continue
 		}
 		name := wrapper.ReplaceAllString(rest, "$1")
@@ -64,6 +66,10 @@ func selectTensors(c *dcp.Contents, prefix string) (s selection, _ error) {
 	}
 	if len(s.skipped) > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("left out the entries that are not tensors, such as %q (%d in all)", s.skipped[0], len(s.skipped)))
+	}
+	if len(others) > 0 && !c.Nested {
+		s.notes = append(s.notes, fmt.Sprintf("--prefix left out tensors such as %q (%d in all); if the saved state is the model's own state_dict, export it without --prefix",
+			others[0], len(others)))
 	}
 	if prefix == "" && c.Nested {
 		s.notes = append(s.notes, "without --prefix, the names begin with the keys of the saved state, which no model expects; "+describePrefixes(c.Tensors))

@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/ctl/dcp"
+	"strake/internal/errs"
 )
 
 // These bound the memory of an export. A range takes up to six times its size, if it is converted from float64
@@ -21,6 +22,13 @@ const (
 	rangesPerFile = 4 // in flight, for each of the files that a directory takes at once
 	importWorkers = 12
 )
+
+// datasetHints replace the hints of an import, which name its flags.
+var datasetHints = map[errs.Kind]string{
+	errs.AlreadyExists: "export under a new tag, or first remove this one with `strake dataset rm`",
+	errs.Conflict:      "export to another dataset",
+	errs.LeaseHeld:     "wait for the other writer; if it was killed, its lease expires within seconds",
+}
 
 // WriteDirectory writes the model into a new or empty directory. No file has its name before all are durable, and
 // the index appears last. progress is called with each further part of Bytes, by one goroutine at a time.
@@ -39,6 +47,9 @@ func (m *Model) WriteDirectory(ctx context.Context, dir string, progress func(in
 func (m *Model) WriteDataset(ctx context.Context, cell *client.Cell, name string, progress func(int64)) error {
 	source := dataset.Tree("the model", &output{Model: m, progress: progress})
 	_, err := dataset.Import(ctx, cell, name, dataset.ImportOptions{Workers: importWorkers}, source)
+	if hint, found := datasetHints[errs.KindOf(err)]; found {
+		return &errs.Error{Kind: errs.KindOf(err), Hint: hint, Cause: err}
+	}
 	return err
 }
 

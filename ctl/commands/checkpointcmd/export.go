@@ -37,8 +37,18 @@ const (
 	formatSafetensors = "safetensors"
 )
 
-// torchTypes has PyTorch's names for the values of --dtype.
-var torchTypes = map[string]string{"bf16": "bfloat16", "f16": "float16", "f32": "float32"}
+// torchType returns PyTorch's name for a value of --dtype, or "" if the value is not valid.
+func torchType(dtype string) string {
+	switch strings.TrimPrefix(strings.ToLower(dtype), "torch.") {
+	case "bf16", "bfloat16":
+		return "bfloat16"
+	case "f16", "fp16", "float16":
+		return "float16"
+	case "f32", "fp32", "float32":
+		return "float32"
+	}
+	return ""
+}
 
 // exportFlags are the flags of an export, other than --step.
 type exportFlags struct {
@@ -87,7 +97,7 @@ func (f *exportFlags) check(c *cobra.Command, args []string) error {
 		}
 	}
 	switch {
-	case c.Flags().Changed("dtype") && torchTypes[f.dtype] == "":
+	case c.Flags().Changed("dtype") && torchType(f.dtype) == "":
 		return cli.Usagef("--dtype must be bf16, f16 or f32, not %q", f.dtype)
 	case f.shardSize == 0:
 		return cli.Usagef("--shard-size must be more than 0")
@@ -97,6 +107,8 @@ func (f *exportFlags) check(c *cobra.Command, args []string) error {
 		return cli.Usagef("expected the arguments RUN and DIR, or RUN and --to NAME@TAG")
 	case args[1] == "" || args[1] == "-" || strings.Contains(args[1], "://"):
 		return cli.Usagef("%q is not a local directory; for a dataset, use --to, and for object storage, `strake archive create --checkpoint`", args[1])
+	case f.format == formatSafetensors && strings.Contains(args[1], "@") && !strings.Contains(args[1], "/"):
+		return cli.Usagef("%[1]q looks like a version of a dataset; give --to %[1]s to create that, or ./%[1]s for a directory", args[1])
 	}
 	return nil
 }
@@ -131,7 +143,7 @@ func (a *app) exportPyTorch(ctx context.Context, cell *client.Cell, opened *chec
 
 // exportModel writes safetensors into dir, or into the dataset f.to if dir is empty.
 func (a *app) exportModel(ctx context.Context, cell *client.Cell, opened *checkpoint.Checkpoint, dir string, f exportFlags) error {
-	model, err := safetensors.Open(ctx, cell, opened, safetensors.Options{Prefix: f.prefix, DType: torchTypes[f.dtype], ShardBytes: int64(f.shardSize)})
+	model, err := safetensors.Open(ctx, cell, opened, safetensors.Options{Prefix: f.prefix, DType: torchType(f.dtype), ShardBytes: int64(f.shardSize)})
 	if err != nil {
 		return err
 	}

@@ -91,6 +91,7 @@ func TestAModelIsExportedToADirectoryOrATag(t *testing.T) {
 		{exportModel, 2, "RUN and DIR, or RUN and --to"},
 		{exportModel + dir + " --to m@v1", 2, "the only argument is RUN"},
 		{exportModel + dir + " --dtype int8", 2, "bf16, f16 or f32"},
+		{exportModel + "m@v1", 2, "--to m@v1"},
 		{exportModel + dir + " --shard-size 0", 2, "more than 0"},
 		{exportModel + "--to m", 2, "as in m@v1"},
 		{exportModel + "--to m@v1/dir", 2, "--to"},
@@ -101,9 +102,9 @@ func TestAModelIsExportedToADirectoryOrATag(t *testing.T) {
 		{exportModel + dir + " --shard-size 100", 0, "exported llama step 1 (5 tensors"},
 		{exportModel + dir, 1, "is not empty"},
 		{exportModel + "--to m@v1 --shard-size 100 -o json", 0, `"dataset": "m@v1"`},
-		{exportModel + "--to m@v1", 1, "the tag exists"},
+		{exportModel + "--to m@v1", 1, "export under a new tag"},
 		{exportModel + other + " --dtype f16", 0, "2 files"},
-		{exportModel + "--to strake://m@v2 --dtype f16", 0, "to m@v2\n"},
+		{exportModel + "--to strake://m@v2 --dtype torch.Float16", 0, "to m@v2\n"},
 	})
 	checkSameFiles(t, cell, "m@v1", dir)
 	checkSameFiles(t, cell, "m@v2", other)
