@@ -184,6 +184,9 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 		fetch = snapshot.PrefetchShuffled
 	}
 	done, err := fetch(ctx, v.class, p.Offset, p.Length)
+	if c.server.peers != nil && !peers.IsTag(c.cell, snapshot) {
+		done.WithoutPeers = "it is a snapshot, and only a tag has a digest with which data from peers can be verified"
+	}
 	return done, errs.Wrap(err, "%s", op)
 }
 

@@ -42,7 +42,7 @@ func (a *application) prefetch(h wire.Handle, pin bool) (sum wire.Prefetched, er
 	for err == nil && sum.Next < h.Size {
 		var step wire.Prefetched
 		err = a.call("cache.prefetch", wire.Prefetch{Handle: h.Handle, Offset: sum.Next, Length: 1 << 20, Shuffled: true, Pin: pin}, &step)
-		sum.Next, sum.CachedBytes = step.Next, sum.CachedBytes+step.CachedBytes
+		sum.Next, sum.CachedBytes, sum.WithoutPeers = step.Next, sum.CachedBytes+step.CachedBytes, step.WithoutPeers
 		sum.FetchedBytes, sum.PeerBytes = sum.FetchedBytes+step.FetchedBytes, sum.PeerBytes+step.PeerBytes
 	}
 	return sum, err
@@ -105,7 +105,7 @@ func TestASnapshotThatIsNoTagComesFromTheCell(t *testing.T) {
 	_, err := a.admin.CreateSnapshots(t.Context(), "acme/model@plain")
 	a.must(err)
 	done, err := a.prefetch(a.open(wire.Open{Name: "model@plain"}), false)
-	if s := a.cacheStatus(); err != nil || done.FetchedBytes != 1<<20 || s.CellBytes != 1<<20 {
+	if s := a.cacheStatus(); err != nil || done.FetchedBytes != 1<<20 || s.CellBytes != 1<<20 || done.WithoutPeers == "" {
 		t.Errorf("the agent has prefetched %+v, %v, and shows %+v", done, err, s)
 	}
 }

@@ -26,6 +26,12 @@ const (
 	scanReportEvery = 5 * time.Second
 )
 
+// interruptedHint is the hint after a signal, without and with --pin.
+var interruptedHint = map[bool]string{
+	false: "run the same command again to continue",
+	true:  "run the same command again to continue; if the pin was made, it stays until `strake cache unpin`",
+}
+
 // target is what the cache can hold: a snapshot or a tag, or a path in a file system or in its snapshot.
 type target struct {
 	name, path string
@@ -72,6 +78,8 @@ cache that is not pinned. With --pin it stays cached until 'strake cache unpin'.
 An agent with --peer-listen takes a tag from other such agents where it can, and verifies it against
 the tag's digest. If the cell is still computing the digest, the prefetch waits for it.
 
+The agent decides for which tenant a user acts. --tenant only says whose dataset is meant.
+
 NAME/PATH is a file or a directory of a file system, and NAME@SNAPSHOT/PATH one of its snapshot.
 A directory includes all that is below it, and the files that its symbolic links lead to.
 A pin keeps the files as they are now. Repeat it after they have changed.`,
@@ -82,6 +90,9 @@ A pin keeps the files as they are now. Repeat it after they have changed.`,
 	c.Flags().String("class", "", "QoS class of the reads (default: the volume's)")
 	return a.withAgent(c, func(ctx context.Context, conn *agentclient.Conn, args []string) error {
 		result, err := a.prefetch(ctx, conn, parseTarget(args[0]), *pin)
+		if cli.Interrupted(ctx, err) {
+			return &errs.Error{Kind: errs.Canceled, Cause: err, Hint: interruptedHint[*pin]}
+		}
 		if err != nil {
 			return err
 		}

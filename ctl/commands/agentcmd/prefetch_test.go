@@ -54,7 +54,7 @@ func TestPrefetchPinAndUnpinAPathOfAFileSystem(t *testing.T) {
 	expect(t, "cache unpin runs//model/.", 0, "unpinned")
 	expect(t, "cache unpin runs/model", 1, "is not pinned")
 
-	expect(t, "prefetch runs", 1, "it needs 12 MiB")
+	expect(t, "prefetch runs", 1, "it needs 12 MiB, and the whole cache has 8 MiB")
 	expect(t, "prefetch runs@monday -o json", 1, `"no-space"`)
 	expect(t, "prefetch runs/none -o json", 1, `"not-found"`)
 	expect(t, "prefetch data@v1/train", 1, "name a whole dataset")

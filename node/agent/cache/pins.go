@@ -75,6 +75,11 @@ func (c *Cache) Fits(p Pin) error {
 }
 
 func (c *Cache) fits(p Pin) error {
+	needMiB := (p.Bytes() + 1<<20 - 1) >> 20
+	if capacity := int64(len(c.slots)) * SlotSize; p.Bytes() > capacity {
+		return errs.New(errs.NoSpace, "", "it needs %d MiB, and the whole cache has %d MiB", needMiB, capacity>>20).
+			WithHint("restart the agent with a larger --cache-size, or ask its operator to")
+	}
 	room := len(c.slots) - len(c.pinned)
 	for k := range p.keys() {
 		if c.pinned[k] > 0 {
@@ -82,7 +87,7 @@ func (c *Cache) fits(p Pin) error {
 		}
 		room--
 		if room < 0 {
-			return errs.New(errs.NoSpace, "", "it needs %d MiB, and the cache has %d MiB that are not pinned", (p.Bytes()+1<<20-1)>>20, int64(len(c.slots)-len(c.pinned))*SlotSize>>20).
+			return errs.New(errs.NoSpace, "", "it needs %d MiB, and the cache has %d MiB that are not pinned", needMiB, int64(len(c.slots)-len(c.pinned))*SlotSize>>20).
 				WithHint("remove a pin with `strake cache unpin`; if `strake cache show` lists none of yours, ask the operator to do that or to raise --cache-size")
 		}
 	}
