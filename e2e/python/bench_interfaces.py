@@ -260,7 +260,7 @@ class Bench:
 
 
 def touch_memory(size: int) -> None:
-    """Use and free some memory. A virtual machine's host takes idle pages away, and then charges for their first use."""
+    """Use and free some memory. A virtual machine's host takes idle pages away, and their next use is slow."""
     with mmap.mmap(-1, size, mmap.MAP_PRIVATE) as memory:
         memory.madvise(mmap.MADV_HUGEPAGE)
         memory[::mmap.PAGESIZE] = bytes(size // mmap.PAGESIZE)

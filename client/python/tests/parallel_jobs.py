@@ -1,7 +1,8 @@
 """Training jobs on several CPU ranks, which save checkpoints for the tests of exports."""
 
+import os
+
 import torch
-import torch._dynamo  # Each rank would import it for its optimizer, which takes seconds.
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from torch.distributed._shard.sharded_tensor import ShardedTensor
@@ -19,7 +20,8 @@ RANKS = {"ddp": 2, "fsdp1": 2, "fsdp": 3, "tp": 2, "fsdp+tp": 4}
 
 def on_ranks(ranks, directory, function, *arguments):
     """Call a function on each rank of a new process group, and return the result of rank 0."""
-    torch.multiprocessing.start_processes(run, (ranks, directory, function, arguments), ranks, start_method="fork")
+    # A forked rank could not run autograd once an earlier test has done so in this process.
+    torch.multiprocessing.spawn(run, (ranks, directory, function, arguments), ranks)
     return torch.load(directory / "result.pt")
 
 
@@ -31,6 +33,7 @@ def run(rank, ranks, directory, function, arguments):
         torch.save(result, directory / "result.pt")
     dist.barrier()
     dist.destroy_process_group()
+    os._exit(0)  # The threads of gloo can abort the shutdown of the interpreter.
 
 
 def distribute(model, kind, mlps):
