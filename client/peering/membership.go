@@ -22,7 +22,7 @@ const (
 	retryEvery = 5 * time.Second
 	// minRefresh is the least time between two announcements that Refresh causes.
 	minRefresh = 2 * time.Second
-	// checkEvery is how often a member checks whether the leader has forgotten it.
+	// checkEvery is how often a member that has all of its tag checks whether the leader has forgotten it.
 	checkEvery = 10 * time.Second
 )
 
@@ -127,7 +127,9 @@ func (m *Membership) incarnation() incarnation { return incarnation{m.session.ID
 // renew repeats the announcement until ctx ends. known is the incarnation of the first one.
 func (m *Membership) renew(ctx context.Context, known incarnation) {
 	for delay := m.last.Load().renew; ; {
-		for ; delay > 0 && m.incarnation() == known; delay -= checkEvery {
+		// An agent that still fetches is due soon anyway. If it came early, the ranks would shift
+		// under the agents that join meanwhile, and many of them would choose the same parent.
+		for ; delay > 0 && (m.incarnation() == known || !m.complete.Load()); delay -= checkEvery {
 			if task.WaitFor(ctx, m.session.RT, m.wake, min(delay, checkEvery)) || ctx.Err() != nil {
 				break
 			}
