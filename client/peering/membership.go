@@ -127,13 +127,7 @@ func (m *Membership) incarnation() incarnation { return incarnation{m.session.ID
 // renew repeats the announcement until ctx ends. known is the incarnation of the first one.
 func (m *Membership) renew(ctx context.Context, known incarnation) {
 	for delay := m.last.Load().renew; ; {
-		// An agent that still fetches is due soon anyway. If it came early, the ranks would shift
-		// under the agents that join meanwhile, and many of them would choose the same parent.
-		for ; delay > 0 && (m.incarnation() == known || !m.complete.Load()); delay -= checkEvery {
-			if task.WaitFor(ctx, m.session.RT, m.wake, min(delay, checkEvery)) || ctx.Err() != nil {
-				break
-			}
-		}
+		m.awaitRenewal(ctx, delay, known)
 		if ctx.Err() != nil {
 			return
 		}
@@ -142,6 +136,20 @@ func (m *Membership) renew(ctx context.Context, known incarnation) {
 		delay = m.last.Load().renew
 		if err != nil && errs.KindOf(err) != errs.NotFound { // a removed tag is not worth a hurry
 			delay = retryEvery
+		}
+	}
+}
+
+// awaitRenewal waits for delay, or until SetComplete is called or the leader has forgotten a complete member.
+// A member that still fetches is due soon anyway. If it came early, the ranks would shift under the agents
+// that join meanwhile, and many of them would choose the same parent.
+func (m *Membership) awaitRenewal(ctx context.Context, delay time.Duration, known incarnation) {
+	for ; delay > 0 && ctx.Err() == nil; delay -= checkEvery {
+		if m.complete.Load() && m.incarnation() != known {
+			return
+		}
+		if task.WaitFor(ctx, m.session.RT, m.wake, min(delay, checkEvery)) {
+			return
 		}
 	}
 }
