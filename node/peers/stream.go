@@ -136,18 +136,25 @@ func (s *stream) next(p cached.Part) ([]byte, error) {
 }
 
 // verdict waits for the end of a stream whose bytes have all arrived. It returns nil if the peer vouches for them.
+// A peer that has the bytes can check them at once, so it gets no time to wait for its own source.
 func (s *stream) verdict() error {
-	var err error
-	if len(s.pending) == 0 {
-		err = s.receive()
+	timeout := time.After(route.AnswerWithin)
+	for len(s.pending) == 0 {
+		select {
+		case reply, open := <-s.replies:
+			switch {
+			case open:
+				s.pending = reply.Data
+			case s.err == io.EOF:
+				return nil
+			default:
+				return s.ending()
+			}
+		case <-timeout:
+			return &peerFailure{broken, errors.New("it sent wrong bytes, and neither vouches for them nor withdraws them")}
+		}
 	}
-	switch err {
-	case io.EOF:
-		return nil
-	case nil:
-		return &peerFailure{broken, errors.New("it sent more than was asked for")}
-	}
-	return err
+	return &peerFailure{broken, errors.New("it sent more than was asked for")}
 }
 
 // receive waits for more bytes. It returns io.EOF at the regular end of the stream.
