@@ -28,6 +28,7 @@ type pace struct {
 	mu      sync.Mutex // guards all below
 	total   int64
 	byPeer  map[string]int64
+	slowAt  map[string]time.Time     // when a stream last left a peer for being slow
 	recent  [2 * route.Width]float64 // rates of the whole prefetch, in bytes a second
 	samples int
 }
@@ -64,6 +65,20 @@ func (p *pace) tooSlow(bytes int64, waited time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return rateOf(bytes, waited) < max(minPeerRate, slices.Max(p.recent[:])/slowFactor)
+}
+
+// markSlow tells the other streams of a peer that one has left it for being slow.
+func (p *pace) markSlow(peer string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.slowAt[peer] = time.Now()
+}
+
+// markedSince reports whether markSlow was called for a peer after some time.
+func (p *pace) markedSince(peer string, since time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.slowAt[peer].After(since)
 }
 
 func rateOf(bytes int64, took time.Duration) float64 {

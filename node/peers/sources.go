@@ -55,7 +55,8 @@ type sources struct {
 }
 
 func newSources(members *peering.Membership) *sources {
-	return &sources{members: members, pace: pace{byPeer: map[string]int64{}}, liars: map[string]bool{}, avoided: map[string]time.Time{}}
+	return &sources{members: members, pace: pace{byPeer: map[string]int64{}, slowAt: map[string]time.Time{}},
+		liars: map[string]bool{}, avoided: map[string]time.Time{}}
 }
 
 func (s *sources) avoid(addresses ...string) {

@@ -160,6 +160,9 @@ func (s *stream) verdict() error {
 // receive waits for more bytes. It returns io.EOF at the regular end of the stream.
 func (s *stream) receive() error {
 	for len(s.pending) == 0 {
+		if s.pace.markedSince(s.peer, s.began.at) {
+			return &peerFailure{slow, errors.New("it was too slow with another leaf")}
+		}
 		if s.waited >= s.length {
 			if err := s.judge(); err != nil {
 				return err
@@ -215,6 +218,7 @@ func (s *stream) judge() error {
 	case !s.pace.tooSlow(sent, last.waited):
 		s.strikes = 0
 	case s.strikes > 0 && last.upstream < last.waited/2:
+		s.pace.markSlow(s.peer)
 		return &peerFailure{slow, fmt.Errorf("it sent only %s in %v", layout.SizeText(uint64(sent)), last.waited.Round(time.Millisecond))}
 	case s.strikes == s.grace:
 		return &peerFailure{starved, errors.New("it waits too long for its own source")}
