@@ -70,7 +70,7 @@ func (x Commit_Stage) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Commit_Stage.Descriptor instead.
 func (Commit_Stage) EnumDescriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{30, 0}
+	return file_names_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type AwaitLock_Mode int32
@@ -119,7 +119,7 @@ func (x AwaitLock_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AwaitLock_Mode.Descriptor instead.
 func (AwaitLock_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{35, 0}
+	return file_names_proto_rawDescGZIP(), []int{31, 0}
 }
 
 type StartNameServerRequest struct {
@@ -1199,138 +1199,6 @@ func (x *Reply) GetRecalled() *Term {
 	return nil
 }
 
-type Attr struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
-	Mode          uint32                 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
-	Uid           uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
-	Gid           uint32                 `protobuf:"varint,4,opt,name=gid,proto3" json:"gid,omitempty"`
-	Size          uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"` // bytes
-	Blocks        uint64                 `protobuf:"varint,6,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	Atime         int64                  `protobuf:"varint,7,opt,name=atime,proto3" json:"atime,omitempty"`
-	Mtime         int64                  `protobuf:"varint,8,opt,name=mtime,proto3" json:"mtime,omitempty"`
-	Ctime         int64                  `protobuf:"varint,9,opt,name=ctime,proto3" json:"ctime,omitempty"`
-	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`                         // the clock of the last commit
-	ExtraLinks    uint32                 `protobuf:"varint,11,opt,name=extra_links,json=extraLinks,proto3" json:"extra_links,omitempty"` // its names, less one
-	HasXattrs     bool                   `protobuf:"varint,12,opt,name=has_xattrs,json=hasXattrs,proto3" json:"has_xattrs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Attr) Reset() {
-	*x = Attr{}
-	mi := &file_names_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Attr) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Attr) ProtoMessage() {}
-
-func (x *Attr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Attr.ProtoReflect.Descriptor instead.
-func (*Attr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *Attr) GetInode() uint64 {
-	if x != nil {
-		return x.Inode
-	}
-	return 0
-}
-
-func (x *Attr) GetMode() uint32 {
-	if x != nil {
-		return x.Mode
-	}
-	return 0
-}
-
-func (x *Attr) GetUid() uint32 {
-	if x != nil {
-		return x.Uid
-	}
-	return 0
-}
-
-func (x *Attr) GetGid() uint32 {
-	if x != nil {
-		return x.Gid
-	}
-	return 0
-}
-
-func (x *Attr) GetSize() uint64 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *Attr) GetBlocks() uint64 {
-	if x != nil {
-		return x.Blocks
-	}
-	return 0
-}
-
-func (x *Attr) GetAtime() int64 {
-	if x != nil {
-		return x.Atime
-	}
-	return 0
-}
-
-func (x *Attr) GetMtime() int64 {
-	if x != nil {
-		return x.Mtime
-	}
-	return 0
-}
-
-func (x *Attr) GetCtime() int64 {
-	if x != nil {
-		return x.Ctime
-	}
-	return 0
-}
-
-func (x *Attr) GetVersion() uint64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
-func (x *Attr) GetExtraLinks() uint32 {
-	if x != nil {
-		return x.ExtraLinks
-	}
-	return 0
-}
-
-func (x *Attr) GetHasXattrs() bool {
-	if x != nil {
-		return x.HasXattrs
-	}
-	return false
-}
-
 type Extent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Block         uint64                 `protobuf:"varint,1,opt,name=block,proto3" json:"block,omitempty"` // in the file
@@ -1343,7 +1211,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_names_proto_msgTypes[7]
+	mi := &file_names_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1223,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[7]
+	mi := &file_names_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1236,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{7}
+	return file_names_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Extent) GetBlock() uint64 {
@@ -1410,7 +1278,7 @@ type Range struct {
 
 func (x *Range) Reset() {
 	*x = Range{}
-	mi := &file_names_proto_msgTypes[8]
+	mi := &file_names_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1290,7 @@ func (x *Range) String() string {
 func (*Range) ProtoMessage() {}
 
 func (x *Range) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[8]
+	mi := &file_names_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1303,7 @@ func (x *Range) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Range.ProtoReflect.Descriptor instead.
 func (*Range) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{8}
+	return file_names_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Range) GetVolume() uint64 {
@@ -1470,7 +1338,7 @@ type VolumePosition struct {
 
 func (x *VolumePosition) Reset() {
 	*x = VolumePosition{}
-	mi := &file_names_proto_msgTypes[9]
+	mi := &file_names_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1350,7 @@ func (x *VolumePosition) String() string {
 func (*VolumePosition) ProtoMessage() {}
 
 func (x *VolumePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[9]
+	mi := &file_names_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1363,7 @@ func (x *VolumePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumePosition.ProtoReflect.Descriptor instead.
 func (*VolumePosition) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{9}
+	return file_names_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *VolumePosition) GetVolume() uint64 {
@@ -1536,7 +1404,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_names_proto_msgTypes[10]
+	mi := &file_names_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1416,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[10]
+	mi := &file_names_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1429,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{10}
+	return file_names_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Entry) GetName() []byte {
@@ -1620,198 +1488,6 @@ func (x *Entry) GetTarget() []byte {
 	return nil
 }
 
-// Term identifies all that a node was leased since it last emptied its cache. See package namelease.
-type Term struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the name server's lease on the index volume
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Term) Reset() {
-	*x = Term{}
-	mi := &file_names_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Term) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Term) ProtoMessage() {}
-
-func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Term.ProtoReflect.Descriptor instead.
-func (*Term) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *Term) GetEpoch() uint64 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
-func (x *Term) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-// NameCache describes the cache of the node that makes a request.
-type NameCache struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Dropped *Term                  `protobuf:"bytes,1,opt,name=dropped,proto3" json:"dropped,omitempty"` // it will never again use this term, or an earlier one
-	// If not 0, a List asks for a lease on its page, and a Lookup for its directory's listing if that has no more entries.
-	Entries       uint32   `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
-	Guarded       []uint64 `protobuf:"varint,3,rep,packed,name=guarded,proto3" json:"guarded,omitempty"` // it does not use these inodes during the request, and drops them afterwards
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NameCache) Reset() {
-	*x = NameCache{}
-	mi := &file_names_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NameCache) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NameCache) ProtoMessage() {}
-
-func (x *NameCache) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NameCache.ProtoReflect.Descriptor instead.
-func (*NameCache) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *NameCache) GetDropped() *Term {
-	if x != nil {
-		return x.Dropped
-	}
-	return nil
-}
-
-func (x *NameCache) GetEntries() uint32 {
-	if x != nil {
-		return x.Entries
-	}
-	return 0
-}
-
-func (x *NameCache) GetGuarded() []uint64 {
-	if x != nil {
-		return x.Guarded
-	}
-	return nil
-}
-
-// NameLease lets a node use all of a term for some time from the start of its call, and adds to the term.
-type NameLease struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          *Term                  `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
-	Nanoseconds   int64                  `protobuf:"varint,2,opt,name=nanoseconds,proto3" json:"nanoseconds,omitempty"`
-	Directories   []*Attr                `protobuf:"bytes,3,rep,name=directories,proto3" json:"directories,omitempty"`
-	Listing       bool                   `protobuf:"varint,4,opt,name=listing,proto3" json:"listing,omitempty"`                                // the reply's entries
-	ExactTimes    []uint64               `protobuf:"varint,5,rep,packed,name=exact_times,json=exactTimes,proto3" json:"exact_times,omitempty"` // the directories in the reply whose times are leased too
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NameLease) Reset() {
-	*x = NameLease{}
-	mi := &file_names_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NameLease) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NameLease) ProtoMessage() {}
-
-func (x *NameLease) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NameLease.ProtoReflect.Descriptor instead.
-func (*NameLease) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *NameLease) GetTerm() *Term {
-	if x != nil {
-		return x.Term
-	}
-	return nil
-}
-
-func (x *NameLease) GetNanoseconds() int64 {
-	if x != nil {
-		return x.Nanoseconds
-	}
-	return 0
-}
-
-func (x *NameLease) GetDirectories() []*Attr {
-	if x != nil {
-		return x.Directories
-	}
-	return nil
-}
-
-func (x *NameLease) GetListing() bool {
-	if x != nil {
-		return x.Listing
-	}
-	return false
-}
-
-func (x *NameLease) GetExactTimes() []uint64 {
-	if x != nil {
-		return x.ExactTimes
-	}
-	return nil
-}
-
 type LockHolder struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1825,7 +1501,7 @@ type LockHolder struct {
 
 func (x *LockHolder) Reset() {
 	*x = LockHolder{}
-	mi := &file_names_proto_msgTypes[14]
+	mi := &file_names_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1513,7 @@ func (x *LockHolder) String() string {
 func (*LockHolder) ProtoMessage() {}
 
 func (x *LockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[14]
+	mi := &file_names_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1526,7 @@ func (x *LockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockHolder.ProtoReflect.Descriptor instead.
 func (*LockHolder) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{14}
+	return file_names_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LockHolder) GetSession() uint64 {
@@ -1899,7 +1575,7 @@ type OpenNodeSession struct {
 
 func (x *OpenNodeSession) Reset() {
 	*x = OpenNodeSession{}
-	mi := &file_names_proto_msgTypes[15]
+	mi := &file_names_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +1587,7 @@ func (x *OpenNodeSession) String() string {
 func (*OpenNodeSession) ProtoMessage() {}
 
 func (x *OpenNodeSession) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[15]
+	mi := &file_names_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +1600,7 @@ func (x *OpenNodeSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenNodeSession.ProtoReflect.Descriptor instead.
 func (*OpenNodeSession) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{15}
+	return file_names_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OpenNodeSession) GetOwner() string {
@@ -1951,7 +1627,7 @@ type CloseNodeSession struct {
 
 func (x *CloseNodeSession) Reset() {
 	*x = CloseNodeSession{}
-	mi := &file_names_proto_msgTypes[16]
+	mi := &file_names_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +1639,7 @@ func (x *CloseNodeSession) String() string {
 func (*CloseNodeSession) ProtoMessage() {}
 
 func (x *CloseNodeSession) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[16]
+	mi := &file_names_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +1652,7 @@ func (x *CloseNodeSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseNodeSession.ProtoReflect.Descriptor instead.
 func (*CloseNodeSession) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{16}
+	return file_names_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CloseNodeSession) GetSuccessor() uint64 {
@@ -2002,7 +1678,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_names_proto_msgTypes[17]
+	mi := &file_names_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +1690,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[17]
+	mi := &file_names_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +1703,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{17}
+	return file_names_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NodeHeartbeat) GetSeen() uint64 {
@@ -2089,7 +1765,7 @@ type Lookup struct {
 
 func (x *Lookup) Reset() {
 	*x = Lookup{}
-	mi := &file_names_proto_msgTypes[18]
+	mi := &file_names_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +1777,7 @@ func (x *Lookup) String() string {
 func (*Lookup) ProtoMessage() {}
 
 func (x *Lookup) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[18]
+	mi := &file_names_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +1790,7 @@ func (x *Lookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lookup.ProtoReflect.Descriptor instead.
 func (*Lookup) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{18}
+	return file_names_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lookup) GetDir() uint64 {
@@ -2140,7 +1816,7 @@ type GetAttr struct {
 
 func (x *GetAttr) Reset() {
 	*x = GetAttr{}
-	mi := &file_names_proto_msgTypes[19]
+	mi := &file_names_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +1828,7 @@ func (x *GetAttr) String() string {
 func (*GetAttr) ProtoMessage() {}
 
 func (x *GetAttr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[19]
+	mi := &file_names_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +1841,7 @@ func (x *GetAttr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAttr.ProtoReflect.Descriptor instead.
 func (*GetAttr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{19}
+	return file_names_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetAttr) GetInode() uint64 {
@@ -2186,7 +1862,7 @@ type List struct {
 
 func (x *List) Reset() {
 	*x = List{}
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +1874,7 @@ func (x *List) String() string {
 func (*List) ProtoMessage() {}
 
 func (x *List) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[20]
+	mi := &file_names_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +1887,7 @@ func (x *List) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use List.ProtoReflect.Descriptor instead.
 func (*List) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{20}
+	return file_names_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *List) GetDir() uint64 {
@@ -2249,7 +1925,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +1937,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[21]
+	mi := &file_names_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +1950,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{21}
+	return file_names_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Open) GetInode() uint64 {
@@ -2320,7 +1996,7 @@ type Create struct {
 
 func (x *Create) Reset() {
 	*x = Create{}
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2008,7 @@ func (x *Create) String() string {
 func (*Create) ProtoMessage() {}
 
 func (x *Create) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[22]
+	mi := &file_names_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2021,7 @@ func (x *Create) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Create.ProtoReflect.Descriptor instead.
 func (*Create) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{22}
+	return file_names_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Create) GetDir() uint64 {
@@ -2402,7 +2078,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2090,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[23]
+	mi := &file_names_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2103,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{23}
+	return file_names_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Link) GetInode() uint64 {
@@ -2462,7 +2138,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2150,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[24]
+	mi := &file_names_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2163,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{24}
+	return file_names_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Remove) GetDir() uint64 {
@@ -2524,7 +2200,7 @@ type Rename struct {
 
 func (x *Rename) Reset() {
 	*x = Rename{}
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2212,7 @@ func (x *Rename) String() string {
 func (*Rename) ProtoMessage() {}
 
 func (x *Rename) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[25]
+	mi := &file_names_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2225,7 @@ func (x *Rename) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rename.ProtoReflect.Descriptor instead.
 func (*Rename) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{25}
+	return file_names_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Rename) GetDir() uint64 {
@@ -2601,7 +2277,7 @@ type SetAttr struct {
 
 func (x *SetAttr) Reset() {
 	*x = SetAttr{}
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2289,7 @@ func (x *SetAttr) String() string {
 func (*SetAttr) ProtoMessage() {}
 
 func (x *SetAttr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[26]
+	mi := &file_names_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2302,7 @@ func (x *SetAttr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAttr.ProtoReflect.Descriptor instead.
 func (*SetAttr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{26}
+	return file_names_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetAttr) GetInode() uint64 {
@@ -2681,7 +2357,7 @@ type Xattr struct {
 
 func (x *Xattr) Reset() {
 	*x = Xattr{}
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2369,7 @@ func (x *Xattr) String() string {
 func (*Xattr) ProtoMessage() {}
 
 func (x *Xattr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[27]
+	mi := &file_names_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2382,7 @@ func (x *Xattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Xattr.ProtoReflect.Descriptor instead.
 func (*Xattr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{27}
+	return file_names_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Xattr) GetName() []byte {
@@ -2733,7 +2409,7 @@ type GetXattrs struct {
 
 func (x *GetXattrs) Reset() {
 	*x = GetXattrs{}
-	mi := &file_names_proto_msgTypes[28]
+	mi := &file_names_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +2421,7 @@ func (x *GetXattrs) String() string {
 func (*GetXattrs) ProtoMessage() {}
 
 func (x *GetXattrs) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[28]
+	mi := &file_names_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +2434,7 @@ func (x *GetXattrs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetXattrs.ProtoReflect.Descriptor instead.
 func (*GetXattrs) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{28}
+	return file_names_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetXattrs) GetInode() uint64 {
@@ -2781,7 +2457,7 @@ type SetXattr struct {
 
 func (x *SetXattr) Reset() {
 	*x = SetXattr{}
-	mi := &file_names_proto_msgTypes[29]
+	mi := &file_names_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2469,7 @@ func (x *SetXattr) String() string {
 func (*SetXattr) ProtoMessage() {}
 
 func (x *SetXattr) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[29]
+	mi := &file_names_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2482,7 @@ func (x *SetXattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetXattr.ProtoReflect.Descriptor instead.
 func (*SetXattr) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{29}
+	return file_names_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetXattr) GetInode() uint64 {
@@ -2867,7 +2543,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_names_proto_msgTypes[30]
+	mi := &file_names_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +2555,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[30]
+	mi := &file_names_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +2568,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{30}
+	return file_names_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Commit) GetInode() uint64 {
@@ -2983,7 +2659,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_names_proto_msgTypes[31]
+	mi := &file_names_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +2671,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[31]
+	mi := &file_names_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +2684,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{31}
+	return file_names_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Release) GetInode() uint64 {
@@ -3034,7 +2710,7 @@ type Watch struct {
 
 func (x *Watch) Reset() {
 	*x = Watch{}
-	mi := &file_names_proto_msgTypes[32]
+	mi := &file_names_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +2722,7 @@ func (x *Watch) String() string {
 func (*Watch) ProtoMessage() {}
 
 func (x *Watch) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[32]
+	mi := &file_names_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +2735,7 @@ func (x *Watch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Watch.ProtoReflect.Descriptor instead.
 func (*Watch) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{32}
+	return file_names_proto_rawDescGZIP(), []int{28}
 }
 
 // Wanted names a file's write lock, or the claim on its advisory locks. It is repeated for as long as it is wanted.
@@ -3074,7 +2750,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_names_proto_msgTypes[33]
+	mi := &file_names_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +2762,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[33]
+	mi := &file_names_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +2775,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{33}
+	return file_names_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Wanted) GetInode() uint64 {
@@ -3140,7 +2816,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +2828,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[34]
+	mi := &file_names_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +2841,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{34}
+	return file_names_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Lock) GetSession() uint64 {
@@ -3237,7 +2913,7 @@ type AwaitLock struct {
 
 func (x *AwaitLock) Reset() {
 	*x = AwaitLock{}
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +2925,7 @@ func (x *AwaitLock) String() string {
 func (*AwaitLock) ProtoMessage() {}
 
 func (x *AwaitLock) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[35]
+	mi := &file_names_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +2938,7 @@ func (x *AwaitLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitLock.ProtoReflect.Descriptor instead.
 func (*AwaitLock) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{35}
+	return file_names_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AwaitLock) GetInode() uint64 {
@@ -3300,7 +2976,7 @@ type SetLocks struct {
 
 func (x *SetLocks) Reset() {
 	*x = SetLocks{}
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +2988,7 @@ func (x *SetLocks) String() string {
 func (*SetLocks) ProtoMessage() {}
 
 func (x *SetLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[36]
+	mi := &file_names_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3001,7 @@ func (x *SetLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLocks.ProtoReflect.Descriptor instead.
 func (*SetLocks) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{36}
+	return file_names_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetLocks) GetInode() uint64 {
@@ -3368,7 +3044,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3056,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[37]
+	mi := &file_names_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3069,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{37}
+	return file_names_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Reclaim) GetFormer() uint64 {
@@ -3419,7 +3095,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3431,7 +3107,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[38]
+	mi := &file_names_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3444,7 +3120,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{38}
+	return file_names_proto_rawDescGZIP(), []int{34}
 }
 
 type LockedFile struct {
@@ -3459,7 +3135,7 @@ type LockedFile struct {
 
 func (x *LockedFile) Reset() {
 	*x = LockedFile{}
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3147,7 @@ func (x *LockedFile) String() string {
 func (*LockedFile) ProtoMessage() {}
 
 func (x *LockedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[39]
+	mi := &file_names_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3160,7 @@ func (x *LockedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockedFile.ProtoReflect.Descriptor instead.
 func (*LockedFile) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{39}
+	return file_names_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LockedFile) GetInode() uint64 {
@@ -3525,7 +3201,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3213,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[40]
+	mi := &file_names_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3226,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{40}
+	return file_names_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Grant) GetVolume() uint64 {
@@ -3571,7 +3247,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3259,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[41]
+	mi := &file_names_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3272,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{41}
+	return file_names_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Evict) GetBlocks() uint64 {
@@ -3625,7 +3301,7 @@ type ReportGrowth struct {
 
 func (x *ReportGrowth) Reset() {
 	*x = ReportGrowth{}
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3313,7 @@ func (x *ReportGrowth) String() string {
 func (*ReportGrowth) ProtoMessage() {}
 
 func (x *ReportGrowth) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[42]
+	mi := &file_names_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3326,7 @@ func (x *ReportGrowth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportGrowth.ProtoReflect.Descriptor instead.
 func (*ReportGrowth) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{42}
+	return file_names_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReportGrowth) GetNumber() uint64 {
@@ -3689,7 +3365,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_names_proto_msgTypes[43]
+	mi := &file_names_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3377,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[43]
+	mi := &file_names_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3390,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{43}
+	return file_names_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Growth) GetInode() uint64 {
@@ -3769,7 +3445,7 @@ type GetBalances struct {
 
 func (x *GetBalances) Reset() {
 	*x = GetBalances{}
-	mi := &file_names_proto_msgTypes[44]
+	mi := &file_names_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3457,7 @@ func (x *GetBalances) String() string {
 func (*GetBalances) ProtoMessage() {}
 
 func (x *GetBalances) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[44]
+	mi := &file_names_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +3470,7 @@ func (x *GetBalances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBalances.ProtoReflect.Descriptor instead.
 func (*GetBalances) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{44}
+	return file_names_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetBalances) GetAccounts() []*Account {
@@ -3814,7 +3490,7 @@ type GetChanges struct {
 
 func (x *GetChanges) Reset() {
 	*x = GetChanges{}
-	mi := &file_names_proto_msgTypes[45]
+	mi := &file_names_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3502,7 @@ func (x *GetChanges) String() string {
 func (*GetChanges) ProtoMessage() {}
 
 func (x *GetChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[45]
+	mi := &file_names_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3515,7 @@ func (x *GetChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChanges.ProtoReflect.Descriptor instead.
 func (*GetChanges) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{45}
+	return file_names_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetChanges) GetAfter() uint64 {
@@ -3861,7 +3537,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_names_proto_msgTypes[46]
+	mi := &file_names_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3549,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[46]
+	mi := &file_names_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +3562,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{46}
+	return file_names_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Changes) GetUnknown() bool {
@@ -3919,7 +3595,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_names_proto_msgTypes[47]
+	mi := &file_names_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3931,7 +3607,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[47]
+	mi := &file_names_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3944,7 +3620,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{47}
+	return file_names_proto_rawDescGZIP(), []int{43}
 }
 
 type Node struct {
@@ -3961,7 +3637,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_names_proto_msgTypes[48]
+	mi := &file_names_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +3649,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_names_proto_msgTypes[48]
+	mi := &file_names_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +3662,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_names_proto_rawDescGZIP(), []int{48}
+	return file_names_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetSession() uint64 {
@@ -4035,7 +3711,7 @@ var File_names_proto protoreflect.FileDescriptor
 
 const file_names_proto_rawDesc = "" +
 	"\n" +
-	"\vnames.proto\x12\x0fstrake.files.v1\x1a\x10filequotas.proto\"l\n" +
+	"\vnames.proto\x12\x0fstrake.files.v1\x1a\x0efileattr.proto\x1a\x10filequotas.proto\x1a\x10nameleases.proto\"l\n" +
 	"\x16StartNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -4133,23 +3809,7 @@ const file_names_proto_rawDesc = "" +
 	"index_full\x18# \x01(\bR\tindexFull\x12\x1a\n" +
 	"\bnameless\x18$ \x03(\x04R\bnameless\x120\n" +
 	"\x05lease\x18( \x01(\v2\x1a.strake.files.v1.NameLeaseR\x05lease\x121\n" +
-	"\brecalled\x18) \x01(\v2\x15.strake.files.v1.TermR\brecalled\"\x9c\x02\n" +
-	"\x04Attr\x12\x14\n" +
-	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
-	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
-	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x10\n" +
-	"\x03gid\x18\x04 \x01(\rR\x03gid\x12\x12\n" +
-	"\x04size\x18\x05 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06blocks\x18\x06 \x01(\x04R\x06blocks\x12\x14\n" +
-	"\x05atime\x18\a \x01(\x03R\x05atime\x12\x14\n" +
-	"\x05mtime\x18\b \x01(\x03R\x05mtime\x12\x14\n" +
-	"\x05ctime\x18\t \x01(\x03R\x05ctime\x12\x18\n" +
-	"\aversion\x18\n" +
-	" \x01(\x04R\aversion\x12\x1f\n" +
-	"\vextra_links\x18\v \x01(\rR\n" +
-	"extraLinks\x12\x1d\n" +
-	"\n" +
-	"has_xattrs\x18\f \x01(\bR\thasXattrs\"f\n" +
+	"\brecalled\x18) \x01(\v2\x15.strake.files.v1.TermR\brecalled\"f\n" +
 	"\x06Extent\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\x04R\x05block\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x16\n" +
@@ -4172,21 +3832,7 @@ const file_names_proto_rawDesc = "" +
 	"\vhas_extents\x18\x06 \x01(\bR\n" +
 	"hasExtents\x121\n" +
 	"\aextents\x18\a \x03(\v2\x17.strake.files.v1.ExtentR\aextents\x12\x16\n" +
-	"\x06target\x18\b \x01(\fR\x06target\"4\n" +
-	"\x04Term\x12\x14\n" +
-	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"p\n" +
-	"\tNameCache\x12/\n" +
-	"\adropped\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\adropped\x12\x18\n" +
-	"\aentries\x18\x02 \x01(\rR\aentries\x12\x18\n" +
-	"\aguarded\x18\x03 \x03(\x04R\aguarded\"\xcc\x01\n" +
-	"\tNameLease\x12)\n" +
-	"\x04term\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\x04term\x12 \n" +
-	"\vnanoseconds\x18\x02 \x01(\x03R\vnanoseconds\x127\n" +
-	"\vdirectories\x18\x03 \x03(\v2\x15.strake.files.v1.AttrR\vdirectories\x12\x18\n" +
-	"\alisting\x18\x04 \x01(\bR\alisting\x12\x1f\n" +
-	"\vexact_times\x18\x05 \x03(\x04R\n" +
-	"exactTimes\"\x8b\x01\n" +
+	"\x06target\x18\b \x01(\fR\x06target\"\x8b\x01\n" +
 	"\n" +
 	"LockHolder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
@@ -4381,7 +4027,7 @@ func file_names_proto_rawDescGZIP() []byte {
 }
 
 var file_names_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_names_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_names_proto_goTypes = []any{
 	(Commit_Stage)(0),              // 0: strake.files.v1.Commit.Stage
 	(AwaitLock_Mode)(0),            // 1: strake.files.v1.AwaitLock.Mode
@@ -4391,132 +4037,129 @@ var file_names_proto_goTypes = []any{
 	(*StopNameServerReply)(nil),    // 5: strake.files.v1.StopNameServerReply
 	(*Request)(nil),                // 6: strake.files.v1.Request
 	(*Reply)(nil),                  // 7: strake.files.v1.Reply
-	(*Attr)(nil),                   // 8: strake.files.v1.Attr
-	(*Extent)(nil),                 // 9: strake.files.v1.Extent
-	(*Range)(nil),                  // 10: strake.files.v1.Range
-	(*VolumePosition)(nil),         // 11: strake.files.v1.VolumePosition
-	(*Entry)(nil),                  // 12: strake.files.v1.Entry
-	(*Term)(nil),                   // 13: strake.files.v1.Term
-	(*NameCache)(nil),              // 14: strake.files.v1.NameCache
-	(*NameLease)(nil),              // 15: strake.files.v1.NameLease
-	(*LockHolder)(nil),             // 16: strake.files.v1.LockHolder
-	(*OpenNodeSession)(nil),        // 17: strake.files.v1.OpenNodeSession
-	(*CloseNodeSession)(nil),       // 18: strake.files.v1.CloseNodeSession
-	(*NodeHeartbeat)(nil),          // 19: strake.files.v1.NodeHeartbeat
-	(*Lookup)(nil),                 // 20: strake.files.v1.Lookup
-	(*GetAttr)(nil),                // 21: strake.files.v1.GetAttr
-	(*List)(nil),                   // 22: strake.files.v1.List
-	(*Open)(nil),                   // 23: strake.files.v1.Open
-	(*Create)(nil),                 // 24: strake.files.v1.Create
-	(*Link)(nil),                   // 25: strake.files.v1.Link
-	(*Remove)(nil),                 // 26: strake.files.v1.Remove
-	(*Rename)(nil),                 // 27: strake.files.v1.Rename
-	(*SetAttr)(nil),                // 28: strake.files.v1.SetAttr
-	(*Xattr)(nil),                  // 29: strake.files.v1.Xattr
-	(*GetXattrs)(nil),              // 30: strake.files.v1.GetXattrs
-	(*SetXattr)(nil),               // 31: strake.files.v1.SetXattr
-	(*Commit)(nil),                 // 32: strake.files.v1.Commit
-	(*Release)(nil),                // 33: strake.files.v1.Release
-	(*Watch)(nil),                  // 34: strake.files.v1.Watch
-	(*Wanted)(nil),                 // 35: strake.files.v1.Wanted
-	(*Lock)(nil),                   // 36: strake.files.v1.Lock
-	(*AwaitLock)(nil),              // 37: strake.files.v1.AwaitLock
-	(*SetLocks)(nil),               // 38: strake.files.v1.SetLocks
-	(*Reclaim)(nil),                // 39: strake.files.v1.Reclaim
-	(*ListLocks)(nil),              // 40: strake.files.v1.ListLocks
-	(*LockedFile)(nil),             // 41: strake.files.v1.LockedFile
-	(*Grant)(nil),                  // 42: strake.files.v1.Grant
-	(*Evict)(nil),                  // 43: strake.files.v1.Evict
-	(*ReportGrowth)(nil),           // 44: strake.files.v1.ReportGrowth
-	(*Growth)(nil),                 // 45: strake.files.v1.Growth
-	(*GetBalances)(nil),            // 46: strake.files.v1.GetBalances
-	(*GetChanges)(nil),             // 47: strake.files.v1.GetChanges
-	(*Changes)(nil),                // 48: strake.files.v1.Changes
-	(*ListNodes)(nil),              // 49: strake.files.v1.ListNodes
-	(*Node)(nil),                   // 50: strake.files.v1.Node
-	(*Balance)(nil),                // 51: strake.files.v1.Balance
-	(*Space)(nil),                  // 52: strake.files.v1.Space
+	(*Extent)(nil),                 // 8: strake.files.v1.Extent
+	(*Range)(nil),                  // 9: strake.files.v1.Range
+	(*VolumePosition)(nil),         // 10: strake.files.v1.VolumePosition
+	(*Entry)(nil),                  // 11: strake.files.v1.Entry
+	(*LockHolder)(nil),             // 12: strake.files.v1.LockHolder
+	(*OpenNodeSession)(nil),        // 13: strake.files.v1.OpenNodeSession
+	(*CloseNodeSession)(nil),       // 14: strake.files.v1.CloseNodeSession
+	(*NodeHeartbeat)(nil),          // 15: strake.files.v1.NodeHeartbeat
+	(*Lookup)(nil),                 // 16: strake.files.v1.Lookup
+	(*GetAttr)(nil),                // 17: strake.files.v1.GetAttr
+	(*List)(nil),                   // 18: strake.files.v1.List
+	(*Open)(nil),                   // 19: strake.files.v1.Open
+	(*Create)(nil),                 // 20: strake.files.v1.Create
+	(*Link)(nil),                   // 21: strake.files.v1.Link
+	(*Remove)(nil),                 // 22: strake.files.v1.Remove
+	(*Rename)(nil),                 // 23: strake.files.v1.Rename
+	(*SetAttr)(nil),                // 24: strake.files.v1.SetAttr
+	(*Xattr)(nil),                  // 25: strake.files.v1.Xattr
+	(*GetXattrs)(nil),              // 26: strake.files.v1.GetXattrs
+	(*SetXattr)(nil),               // 27: strake.files.v1.SetXattr
+	(*Commit)(nil),                 // 28: strake.files.v1.Commit
+	(*Release)(nil),                // 29: strake.files.v1.Release
+	(*Watch)(nil),                  // 30: strake.files.v1.Watch
+	(*Wanted)(nil),                 // 31: strake.files.v1.Wanted
+	(*Lock)(nil),                   // 32: strake.files.v1.Lock
+	(*AwaitLock)(nil),              // 33: strake.files.v1.AwaitLock
+	(*SetLocks)(nil),               // 34: strake.files.v1.SetLocks
+	(*Reclaim)(nil),                // 35: strake.files.v1.Reclaim
+	(*ListLocks)(nil),              // 36: strake.files.v1.ListLocks
+	(*LockedFile)(nil),             // 37: strake.files.v1.LockedFile
+	(*Grant)(nil),                  // 38: strake.files.v1.Grant
+	(*Evict)(nil),                  // 39: strake.files.v1.Evict
+	(*ReportGrowth)(nil),           // 40: strake.files.v1.ReportGrowth
+	(*Growth)(nil),                 // 41: strake.files.v1.Growth
+	(*GetBalances)(nil),            // 42: strake.files.v1.GetBalances
+	(*GetChanges)(nil),             // 43: strake.files.v1.GetChanges
+	(*Changes)(nil),                // 44: strake.files.v1.Changes
+	(*ListNodes)(nil),              // 45: strake.files.v1.ListNodes
+	(*Node)(nil),                   // 46: strake.files.v1.Node
+	(*NameCache)(nil),              // 47: strake.files.v1.NameCache
+	(*Attr)(nil),                   // 48: strake.files.v1.Attr
+	(*Balance)(nil),                // 49: strake.files.v1.Balance
+	(*Space)(nil),                  // 50: strake.files.v1.Space
+	(*NameLease)(nil),              // 51: strake.files.v1.NameLease
+	(*Term)(nil),                   // 52: strake.files.v1.Term
 	(*Account)(nil),                // 53: strake.files.v1.Account
 }
 var file_names_proto_depIdxs = []int32{
-	14, // 0: strake.files.v1.Request.cache:type_name -> strake.files.v1.NameCache
-	17, // 1: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
-	18, // 2: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
-	19, // 3: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
-	20, // 4: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
-	21, // 5: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
-	22, // 6: strake.files.v1.Request.list:type_name -> strake.files.v1.List
-	23, // 7: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
-	24, // 8: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
-	26, // 9: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
-	27, // 10: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
-	28, // 11: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
-	32, // 12: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
-	42, // 13: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
-	43, // 14: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
-	49, // 15: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
-	34, // 16: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
-	33, // 17: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
-	37, // 18: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
-	38, // 19: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
-	40, // 20: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
-	25, // 21: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
-	30, // 22: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
-	31, // 23: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
-	39, // 24: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
-	44, // 25: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
-	46, // 26: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
-	47, // 27: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
-	8,  // 28: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	9,  // 29: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	11, // 30: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	12, // 31: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	10, // 32: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	16, // 33: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	50, // 34: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	35, // 35: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	36, // 36: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	41, // 37: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	29, // 38: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	51, // 39: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
-	48, // 40: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
-	52, // 41: strake.files.v1.Reply.space:type_name -> strake.files.v1.Space
-	15, // 42: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
-	13, // 43: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
-	8,  // 44: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	9,  // 45: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
-	13, // 46: strake.files.v1.NameCache.dropped:type_name -> strake.files.v1.Term
-	13, // 47: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
-	8,  // 48: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
-	10, // 49: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 50: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	29, // 51: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 52: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 53: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 54: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	28, // 55: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	28, // 56: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	36, // 57: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 58: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	36, // 59: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	36, // 60: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	41, // 61: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	36, // 62: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	36, // 63: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	45, // 64: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
-	53, // 65: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
-	53, // 66: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
-	2,  // 67: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 68: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 69: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 70: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 71: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 72: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	70, // [70:73] is the sub-list for method output_type
-	67, // [67:70] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	47, // 0: strake.files.v1.Request.cache:type_name -> strake.files.v1.NameCache
+	13, // 1: strake.files.v1.Request.open_session:type_name -> strake.files.v1.OpenNodeSession
+	14, // 2: strake.files.v1.Request.close_session:type_name -> strake.files.v1.CloseNodeSession
+	15, // 3: strake.files.v1.Request.heartbeat:type_name -> strake.files.v1.NodeHeartbeat
+	16, // 4: strake.files.v1.Request.lookup:type_name -> strake.files.v1.Lookup
+	17, // 5: strake.files.v1.Request.get_attr:type_name -> strake.files.v1.GetAttr
+	18, // 6: strake.files.v1.Request.list:type_name -> strake.files.v1.List
+	19, // 7: strake.files.v1.Request.open:type_name -> strake.files.v1.Open
+	20, // 8: strake.files.v1.Request.create:type_name -> strake.files.v1.Create
+	22, // 9: strake.files.v1.Request.remove:type_name -> strake.files.v1.Remove
+	23, // 10: strake.files.v1.Request.rename:type_name -> strake.files.v1.Rename
+	24, // 11: strake.files.v1.Request.set_attr:type_name -> strake.files.v1.SetAttr
+	28, // 12: strake.files.v1.Request.commit:type_name -> strake.files.v1.Commit
+	38, // 13: strake.files.v1.Request.grant:type_name -> strake.files.v1.Grant
+	39, // 14: strake.files.v1.Request.evict:type_name -> strake.files.v1.Evict
+	45, // 15: strake.files.v1.Request.list_nodes:type_name -> strake.files.v1.ListNodes
+	30, // 16: strake.files.v1.Request.watch:type_name -> strake.files.v1.Watch
+	29, // 17: strake.files.v1.Request.release:type_name -> strake.files.v1.Release
+	33, // 18: strake.files.v1.Request.await_lock:type_name -> strake.files.v1.AwaitLock
+	34, // 19: strake.files.v1.Request.set_locks:type_name -> strake.files.v1.SetLocks
+	36, // 20: strake.files.v1.Request.list_locks:type_name -> strake.files.v1.ListLocks
+	21, // 21: strake.files.v1.Request.link:type_name -> strake.files.v1.Link
+	26, // 22: strake.files.v1.Request.get_xattrs:type_name -> strake.files.v1.GetXattrs
+	27, // 23: strake.files.v1.Request.set_xattr:type_name -> strake.files.v1.SetXattr
+	35, // 24: strake.files.v1.Request.reclaim:type_name -> strake.files.v1.Reclaim
+	40, // 25: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
+	42, // 26: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
+	43, // 27: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
+	48, // 28: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	8,  // 29: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	10, // 30: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	11, // 31: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	9,  // 32: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	12, // 33: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	46, // 34: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	31, // 35: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	32, // 36: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	37, // 37: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	25, // 38: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	49, // 39: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
+	44, // 40: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
+	50, // 41: strake.files.v1.Reply.space:type_name -> strake.files.v1.Space
+	51, // 42: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
+	52, // 43: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
+	48, // 44: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	8,  // 45: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
+	9,  // 46: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	9,  // 47: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	25, // 48: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	8,  // 49: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	10, // 50: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 51: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	24, // 52: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	24, // 53: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	32, // 54: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 55: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	32, // 56: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	32, // 57: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	37, // 58: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	32, // 59: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	32, // 60: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	41, // 61: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
+	53, // 62: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
+	53, // 63: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
+	2,  // 64: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 65: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 66: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 67: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 68: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 69: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	67, // [67:70] is the sub-list for method output_type
+	64, // [64:67] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -4524,7 +4167,9 @@ func file_names_proto_init() {
 	if File_names_proto != nil {
 		return
 	}
+	file_fileattr_proto_init()
 	file_filequotas_proto_init()
+	file_nameleases_proto_init()
 	file_names_proto_msgTypes[4].OneofWrappers = []any{
 		(*Request_OpenSession)(nil),
 		(*Request_CloseSession)(nil),
@@ -4554,15 +4199,15 @@ func file_names_proto_init() {
 		(*Request_GetBalances)(nil),
 		(*Request_GetChanges)(nil),
 	}
+	file_names_proto_msgTypes[22].OneofWrappers = []any{}
 	file_names_proto_msgTypes[26].OneofWrappers = []any{}
-	file_names_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_names_proto_rawDesc), len(file_names_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   49,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
