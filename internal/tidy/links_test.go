@@ -56,7 +56,7 @@ func TestBrokenLinksAreReported(t *testing.T) {
 }
 
 // ruleLinksResolve: relative links name existing files and headings, and the manual's index links
-// to every other page of it, except the signposts.
+// to every other page of it.
 func ruleLinksResolve(t *tree, files fs.FS) (bad []string) {
 	const index = "docs/README.md"
 	for _, page := range slices.Sorted(maps.Keys(t.texts)) {
@@ -71,7 +71,7 @@ func ruleLinksResolve(t *tree, files fs.FS) (bad []string) {
 			}
 		}
 		name, inManual := strings.CutPrefix(page, "docs/")
-		needsEntry := inManual && page != index && signposts[page] == nil
+		needsEntry := inManual && page != index
 		if needsEntry && !strings.Contains(t.texts[index], "]("+name) {
 			bad = append(bad, page+":1: "+index+" does not link to this page")
 		}

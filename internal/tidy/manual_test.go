@@ -8,23 +8,6 @@ import (
 	"testing"
 )
 
-// signposts are the pages that the messages, help texts and deployment files of some release
-// name, each with the sections that they quote. Those releases are still in use, so each of
-// these pages stays, and only links to where its subjects are now.
-var signposts = map[string][]string{
-	"docs/helm.md":       {"A cell that runs elsewhere", "Add or remove servers", "Uninstall"},
-	"docs/kubernetes.md": {"Install", "Volumes"},
-	"docs/nvme.md":       {"GPUDirect Storage", "RDMA and network settings"},
-	"docs/operations.md": {"Upgrade", "A full cell"},
-	"docs/rdma.md":       {"Install", "Vendors' drivers", "Set up the network"},
-	"docs/security.md":   {"Move a running cell to TLS", "Revive an expired cell"},
-	"docs/sizing.md":     {"The model"},
-	"docs/slurm.md":      {"Set up"},
-
-	"docs/reference/kubernetes.md": {"Volumes"},
-	"docs/reference/rdma.md":       {"Vendors' drivers"},
-}
-
 // releasedAlerts are the alerts whose released rules link to a section of docs/runbook.md.
 const releasedAlerts = `
 	ArchiveOld CellUnhealthy CertificateExpires CollectorPauses DataAtRisk DataDegraded DataLost
@@ -32,17 +15,8 @@ const releasedAlerts = `
 	PolicyFailing Refuses ReservationNotMet ReservedBeyondCapacity ServerDown SpaceLow
 	StandbyBehind StandbyFailing TenantNearQuota WritesStalled`
 
-// TestPagesThatReleasesNameLeadOn relies on TestLinksResolve to follow the links that it finds.
-func TestPagesThatReleasesNameLeadOn(t *testing.T) {
-	pages := loadTreeAt(t, "../../docs").texts
-	for page, sections := range signposts {
-		for _, section := range sections {
-			if !strings.Contains(pages[strings.TrimPrefix(page, "docs/")], "["+section+"](") {
-				t.Errorf("%s has no link named %q", page, section)
-			}
-		}
-	}
-	runbook := anchors(pages["runbook.md"])
+func TestRunbookKeepsTheSectionsOfReleasedAlerts(t *testing.T) {
+	runbook := anchors(loadTreeAt(t, "../../docs").texts["runbook.md"])
 	for alert := range strings.FieldsSeq(releasedAlerts) {
 		if !runbook["strake"+strings.ToLower(alert)] {
 			t.Errorf("docs/runbook.md has no section Strake%s", alert)
