@@ -28,7 +28,7 @@
 //	go run ./e2e/mountmodel -scene log -first 7 -seeds 1 -trace   print each step
 //
 // The exit code is 1 if a guarantee is violated. The programs avoid the cases that
-// docs/guarantees.md lists under "What Linux does not let a mount prevent", except for a late zeroing
+// files/fusemount/README.md lists under "What Linux does not let a mount prevent", except for a late zeroing
 // after another node's truncation, which the kernel's model reports. Caches and the request loop of
 // package fusemount are left to other tests.
 package main

@@ -8,7 +8,7 @@
 // that each rule is needed.
 //
 // One principle overrides the rules: a timeout may delay or fail a call, but never loses or
-// misplaces acknowledged bytes. docs/guarantees.md lists the cases that the kernel leaves open.
+// misplaces acknowledged bytes. files/fusemount/README.md lists the cases that the kernel leaves open.
 //
 // # What the kernel does
 //

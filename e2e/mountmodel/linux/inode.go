@@ -71,7 +71,7 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 	if resized {
 		// The stall is modeled only if a file that writes pages is open already. A stall that lasts until
 		// another thread has opened and written the file would zero that write, which is a known limit
-		// (docs/guarantees.md).
+		// (files/fusemount/README.md).
 		if slices.ContainsFunc(in.files, (*File).writesPages) {
 			in.k.cfg.Delay(Preemption)
 		}
