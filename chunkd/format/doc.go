@@ -13,6 +13,10 @@
 //	LOCK              held by the process that has the device open
 //	RESERVE           zeros; released when the disk is completely full
 //	SCRUB             where the scrub resumes (cursor.go); may be missing
+//	FINDINGS          what the scrub has found; may be missing
+//	METAS             the last known addresses of the metadata servers; may be missing
+//	RESTORED          the number of the latest metadata restore, if there was one
+//	LEVEL             the format level that the device may hold, once the cell is finalized
 //	index/            Pebble: shards, stripes, tombstones, doubts, marks
 //	log/N             the append log's files, N from 0, of fixed length
 //	shards/SSSS-XX-GG one sparse data file per shard (see ShardFileName)

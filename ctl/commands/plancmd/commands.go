@@ -52,7 +52,7 @@ The lines read and write are the limits of the devices and links. --nodes adds w
 node and all of them can expect in long streams, if their CPUs keep up. The rebuild time is
 that of the busiest device or link. Loss probabilities are given for a new cell, and for the
 worst case after many rebuilds and expansions. They leave out failures with a common cause.
-docs/reference/sizing.md states the model.`,
+ctl/capacity/README.md states the model.`,
 		Example: "  strake plan --servers 12 --devices 8 --device-size 7.68TB --nodes 64\n" +
 			"  strake plan --servers 200 --devices 12 --device-size 15.36TB --k 8 --m 3 --shard-length 1GiB --link-gbps 400",
 		RunE: func(cmd *cobra.Command, _ []string) error {

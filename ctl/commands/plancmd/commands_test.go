@@ -50,12 +50,12 @@ func TestFlagsReachTheModel(t *testing.T) {
 }
 
 func TestTheManualShowsTheRealOutput(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/sizing.md")
+	page, err := os.ReadFile("../../capacity/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if out, _, _ := plan(strings.Fields(hardware)...); !strings.Contains(string(page), "$ strake plan "+hardware+"\n"+out+"```") {
-		t.Errorf("docs/reference/sizing.md lacks:\n%s", out)
+		t.Errorf("ctl/capacity/README.md lacks:\n%s", out)
 	}
 }
 
