@@ -29,7 +29,7 @@ const (
 	MaxIndexBytes = 2 << 30
 	MaxNodes      = 4096
 	MaxVolumes    = 2 * MaxNodes
-	MaxOpen       = 1 << 16  // files on one node
+	MaxOpen       = 3 << 15  // files on one node, of which one user may have 65,536
 	MaxLinks      = 65000    // names of one inode
 	MaxXattrBytes = 32 << 10 // the names and values of one inode's extended attributes
 	MaxQuotas     = 10_000

@@ -42,6 +42,8 @@ type handleRecord struct {
 	Direct        bool         `json:",omitempty"`
 	SharedMemory  bool         `json:",omitempty"`
 	Owners        []locks.Lock `json:",omitempty"`
+	// User is the user ID of the opener. Release 0.6.0 does not record it, so its files count as root's.
+	User uint32 `json:",omitempty"`
 	// Kept says that the kernel has released the file, and that release 0.6.0 has left it open for its uncommitted lines.
 	Kept bool `json:",omitempty"`
 }

@@ -20,6 +20,7 @@ type handle struct {
 	*node.Handle
 	number uint64    // the file handle number that the kernel uses
 	opener uint32    // the ID of the thread that opened the file
+	user   uint32    // the user ID of that thread
 	name   entryName // the name under which the file was opened
 	flags  uint32    // the flags of that open
 	inode  *inode
@@ -64,6 +65,9 @@ func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
 
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		if err := f.fs.CheckUser(in.Uid); err != nil {
+			return err
+		}
 		name, seen := f.inodes.last(f.ids.Inode(in.NodeId))
 		if used, ok := f.lastLookups.NameOf(in.Pid, f.ids.Inode(in.NodeId)); ok {
 			name = used
@@ -78,7 +82,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 		if err != nil {
 			return err
 		}
-		h, err := f.admit(ctx, opened, in.Pid, name, in.Flags)
+		h, err := f.admit(ctx, opened, in.Caller, name, in.Flags)
 		if err == nil {
 			err = f.register(ctx, h, out)
 		}
@@ -140,13 +144,16 @@ func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFR
 
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
+		if err := f.fs.CheckUser(in.Uid); err != nil {
+			return err
+		}
 		defer f.expireIfLate(f.rt.Now(), &out.EntryOut)
 		at := placeAt(in.NodeId, name)
 		opened, err := f.create(ctx, in, name)
 		if err != nil {
 			return err
 		}
-		h, err := f.admit(ctx, opened, in.Pid, f.nameAt(at), in.Flags)
+		h, err := f.admit(ctx, opened, in.Caller, f.nameAt(at), in.Flags)
 		if err != nil {
 			return err
 		}
@@ -214,13 +221,14 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 }
 
 // admit creates the handle for a file that a thread has opened. If it refuses the open, it closes the file.
-func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
-	h := &handle{Handle: opened, opener: thread, name: name, flags: flags, opening: true}
+func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread fuse.Caller, name entryName, flags uint32) (*handle, error) {
+	h := &handle{Handle: opened, opener: thread.Pid, user: thread.Uid, name: name, flags: flags, opening: true}
 	f.mu.Lock()
 	f.last++
 	h.number = f.last
 	f.mu.Unlock()
 	h.SetLabel(node.Label{Number: h.number, Name: name.name})
+	h.SetUser(h.user)
 	if f.tracksPages(flags) {
 		h.TrackPages()
 	}

@@ -26,7 +26,7 @@ const recordInterval = time.Second
 
 func recordOf(h *handle) *handleRecord {
 	return &handleRecord{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
-		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Kept: h.kept}
+		User: h.user, Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Kept: h.kept}
 }
 
 func labelOf(r *handleRecord) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
@@ -296,9 +296,10 @@ func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, err
 // restoreHandle registers a handle of an earlier process, before the first request.
 func (f *fileSystem) restoreHandle(r *handleRecord, opened *node.Handle, in *inode) *handle {
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
-		direct: r.Direct, kept: r.Kept, recorded: r}
+		user: r.User, direct: r.Direct, kept: r.Kept, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)
 	h.SetLabel(labelOf(r))
+	h.SetUser(h.user)
 	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
 	f.handles[h.number] = h
 	f.inodes.add(h)

@@ -44,6 +44,8 @@ type Config struct {
 	NoWait bool
 	// Cache is asked first for the data of files that the node does not write.
 	Cache Cache
+	// MaxOpen replaces files.MaxOpen in tests, unless it is 0.
+	MaxOpen int
 	// PageSize is the page size of the kernel that caches the files. 0 means this machine's page size.
 	PageSize int
 	// Predecessor, if not nil, is the process whose live file system the node continues.
@@ -129,7 +131,7 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 	fs.blocks = blockio.New(blockio.Config{Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Cache: cfg.Cache, Evicts: info.Cache}, &fs.mu)
 	fs.open = openfile.New(openfile.Config{
 		RT: cfg.RT, Log: cfg.Log, Name: cfg.Name, IsCache: info.Cache, PageSize: cmp.Or(cfg.PageSize, os.Getpagesize()),
-		SaveLog: cfg.SaveLog, SaveLocks: cfg.SaveLocks,
+		MaxOpen: cfg.MaxOpen, SaveLog: cfg.SaveLog, SaveLocks: cfg.SaveLocks,
 		Tasks: fs.tasks, Conn: fs.conn, Volumes: fs.volumes, Blocks: fs.blocks, Flights: fs.flights, Wake: fs.wake,
 	}, &fs.mu)
 	fs.Files = fs.open

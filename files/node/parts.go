@@ -31,6 +31,7 @@ type Files interface {
 	GetAttr(ctx context.Context, inode files.Inode) (attr Attr, linked bool, err error)
 	SetAttr(ctx context.Context, r *filespb.SetAttr) (Attr, error)
 	CheckGroup(ctx context.Context, inode files.Inode, gid uint32) error
+	CheckUser(uid uint32) error
 	UsesLeases() bool
 	CheckInvariants() error
 }

@@ -24,6 +24,8 @@ func Kind(errno syscall.Errno) errs.Kind {
 		return errs.NoSpace
 	case syscall.EBUSY:
 		return errs.Busy
+	case syscall.ENFILE:
+		return errs.Overloaded
 	case syscall.ESTALE, syscall.ENOTEMPTY:
 		return errs.Conflict
 	}

@@ -3,10 +3,12 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"testing"
 
 	"strake/client"
+	"strake/files/paths"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/node/agent/filesystems"
@@ -97,4 +99,33 @@ func TestOnlyRootAndTheAgentsUserMayOpenADataVolume(t *testing.T) {
 	if err := errors.Join(user.checkNotFileData("data"), root.checkNotFileData("fs-data.1.1")); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestOneUserCannotTakeAllOpenFilesOfAJob(t *testing.T) {
+	t.Parallel()
+	n := startNodeWithFileSystem(t)
+	pool := filesystems.NewPool(slog.New(slog.DiscardHandler), nil)
+	defer pool.Close()
+	pool.MaxOpen = 6 // One user may have 4.
+	var open []*filesystems.File
+	create := func(uid uint32) error {
+		path := filesystems.Path{Name: "runs", Path: fmt.Append(nil, len(open))}
+		f, err := pool.Open(t.Context(), filesystems.Caller{Cell: n.admin, User: paths.User{UID: uid}}, filesystems.Open{Path: path, Access: "x"})
+		if err == nil {
+			open = append(open, f)
+		}
+		return err
+	}
+	defer func() {
+		for _, f := range open {
+			n.must(f.Close())
+		}
+	}()
+	for range 4 {
+		n.must(create(1001))
+	}
+	if err := create(1001); !errors.Is(err, errs.Overloaded) {
+		t.Errorf("a user's fifth file: got %v, want %v", err, errs.Overloaded)
+	}
+	n.must(create(1002)) // It has the name that the refused open must not have created.
 }

@@ -15,7 +15,11 @@ const (
 	LineBytes   = lineBytes
 	ManyExtents = manyExtents
 	MinTrust    = minTrust
+
+	MaxLoggedUsers = maxLoggedUsers
 )
+
+var MayOpen = mayOpen
 
 func (h *Handle) Table() *Table      { return h.f.table }
 func (h *Handle) Inode() files.Inode { return h.f.inode }

@@ -27,8 +27,9 @@ type Handle struct {
 	// failedAlone says that other handles may have survived its failure, and no write-back has come since.
 	failedAlone bool
 	label       Label
-	tracks      bool // TrackPages was called
-	closes      int  // counts the calls of MayClose
+	user        *uint32 // nil unless SetUser was called
+	tracks      bool    // TrackPages was called
+	closes      int     // counts the calls of MayClose
 }
 
 // Label holds the identifiers that the caller has given a handle.
@@ -198,6 +199,7 @@ func (h *Handle) Abandon(ctx context.Context) error {
 // end releases the handle. For a writable handle, it first calls the function last, with busy held.
 func (h *Handle) end(ctx context.Context, last func() error) error {
 	h.unlockAll(ctx)
+	h.clearUser()
 	if !h.write {
 		h.f.unhold()
 		return nil

@@ -131,7 +131,7 @@ func (f *file) settleForOpen(ctx context.Context) error {
 func (t *Table) checkOpenFiles() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.files) >= files.MaxOpen {
+	if len(t.files) >= t.maxOpen() {
 		return syscall.ENFILE
 	}
 	return nil

@@ -25,13 +25,14 @@ import (
 	"strake/proto/filespb"
 )
 
-// Config configures New. All fields but IsCache, SaveLog and SaveLocks are required.
+// Config configures New. All fields but IsCache, MaxOpen, SaveLog and SaveLocks are required.
 type Config struct {
 	RT      task.Runtime
 	Log     *slog.Logger
 	Name    layout.VolumeName
 	IsCache bool // the file system is a cache, which evicts files
-	// PageSize, SaveLog and SaveLocks are as in node.Config.
+	// MaxOpen, PageSize, SaveLog and SaveLocks are as in node.Config.
+	MaxOpen   int
 	PageSize  int
 	SaveLog   func(inode files.Inode, log []byte, saved int)
 	SaveLocks func(inode files.Inode, l *suspended.Locks)
@@ -65,6 +66,7 @@ type Table struct {
 	// so a reader may keep it after releasing mu.
 	lostLockHolders []advisory.Program
 	creating        int // counts the calls in flight that create a file
+	users           users
 
 	growth      int64 // the blocks by which open files have grown since their commits
 	allowance   quota.Allowance

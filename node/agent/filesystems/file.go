@@ -49,10 +49,14 @@ func (p *Pool) Open(ctx context.Context, c Caller, r Open) (f *File, err error) 
 		return nil, errs.New(errs.InvalidArgument, "open "+r.String(), "the access %.16q is not valid here", r.Access)
 	}
 	err = p.walk(ctx, c, "open", r.Path, func(s *shared, w paths.Walker) error {
+		if err := s.fs.CheckUser(c.User.UID); err != nil {
+			return err
+		}
 		h, err := w.Open(ctx, string(r.Path.Path), flags, r.Mode)
 		if err != nil {
 			return err
 		}
+		h.SetUser(c.User.UID)
 		a, _ := h.Attr()
 		id := fmt.Sprintf("%s-%d-%d", c.Cell.ID(), s.fs.ID(), a.Inode)
 		if r.ExpectID != "" && r.ExpectID != id {

@@ -78,6 +78,8 @@ func typed(err error, op string) error {
 		e.Hint = "remove files, or raise the owner's quota with `strake fs quota set`"
 	case syscall.EBUSY:
 		e.Hint = "a file is written by one node at a time; the agent's log names the other"
+	case syscall.ENFILE:
+		e.Hint = "close some files; the agent's log says how many the user has open"
 	case syscall.EXDEV:
 		e.Message, e.Hint = "the path leaves the file system", "only a mount can follow .. above the top directory, or a link with an absolute target"
 	}

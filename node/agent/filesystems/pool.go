@@ -54,6 +54,9 @@ type shared struct {
 
 // Pool holds an agent's nodes. It is safe for concurrent use.
 type Pool struct {
+	// MaxOpen is as in node.Config. It must be set before the first request.
+	MaxOpen int
+
 	log     *slog.Logger
 	data    *dataVolumes
 	stop    context.CancelFunc
@@ -202,7 +205,7 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 		return nil
 	}
 	host, _ := os.Hostname()
-	cfg := node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name,
+	cfg := node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name, MaxOpen: p.MaxOpen,
 		Cell: c.Cell.ForJob(k.job, k.class).Internal().Files(), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)}
 	if p.data.wrap != nil {
 		s.data = &Data{volumes: p.data, cell: c.Cell, class: k.class}
