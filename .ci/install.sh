@@ -28,7 +28,7 @@ install_tools() { # install_tools PART
     helm) go -C deploy/kubernetes/check mod download && go -C deploy/helm/tool mod download ;;
     rdma) need_verbs ;;
     packages) need "${common_tools[@]}" && need_verbs ;;
-    archive | compat) need "${common_tools[@]}" && go -C e2e/archive/versitygw mod download ;;
+    archive | compat | s3) need "${common_tools[@]}" && go -C e2e/archive/versitygw mod download ;;
     slurm) install_tools archive && need slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge lua5.1:lua5.1 strace:strace ps:procps ;;
     links) need "${common_tools[@]}" nft:nftables ;;
     console) need "${common_tools[@]}" chromium:chromium ;;

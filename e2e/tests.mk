@@ -63,6 +63,10 @@ test-archive: build ## imports, archives, staging and policies against a real S3
 	$(GO) test ./client/s3 ./client/archive ./client/dataset/s3input -count=1 -run '^Example$$' -args -archive
 	$(GO) test ./e2e/archive -count=1 -timeout 20m -args -archive -strake=$(abspath bin/strake)
 
+test-s3: build ## the guide to S3: versitygw on mounts, with a real client, through kills; needs root: [RUN=test]
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/s3gateway -count=1 -timeout 15m $(if $(RUN),-run '$(RUN)') -args -strake=$(abspath bin/strake)
+
 test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
 	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
 
