@@ -18,7 +18,7 @@ install_go() {
 common_tools=(qemu-img:qemu-utils nbdcopy:libnbd-bin fio:fio mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs losetup:mount
   blkdiscard:util-linux unshare:util-linux flock:util-linux pgrep:procps promtool:prometheus useradd:passwd dpkg-deb:dpkg
   xz:xz-utils zstd:zstd bzip2:bzip2 age:age pkg-config:pkgconf python3:python3 ip:iproute2 iptables:iptables
-  fusermount3:fuse3 rsync:rsync openssl:openssl systemd-analyze:systemd)
+  fusermount3:fuse3 rsync:rsync setfacl:acl openssl:openssl systemd-analyze:systemd)
 
 install_tools() { # install_tools PART
   case $1 in

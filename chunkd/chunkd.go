@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
@@ -62,7 +63,8 @@ type Server struct {
 	metrics      *telemetry.Endpoint // nil means none
 	grpc         *grpc.Server
 	janitor      *Janitor
-	stopNames    func() // stops the name servers; may be nil
+	stopNames    func()               // stops the name servers; may be nil
+	nameMetrics  prometheus.Collector // of the name servers; may be nil
 	nameCalls    nameCalls
 	refusals     refusalCount
 
@@ -236,7 +238,7 @@ func (s *Server) serve() {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)
 	}
 	if s.cfg.ServeNames != nil {
-		s.stopNames = s.cfg.ServeNames(s.grpc)
+		s.nameMetrics, s.stopNames = s.cfg.ServeNames(s.grpc)
 	} else {
 		s.log.Info("this chunk server runs no name servers of file systems, because Config.ServeNames is not set")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/chunkd/readcache"
@@ -69,9 +70,9 @@ type Config struct {
 
 	Policy    network.Policy
 	Recoverer Recoverer // nil means that RecoverVolume is refused
-	// ServeNames registers the service that runs the name servers of file systems, and returns a function that
-	// stops them. If it is nil, this server runs no name servers.
-	ServeNames func(grpc.ServiceRegistrar) (stop func())
+	// ServeNames registers the service that runs the name servers of file systems, and returns their metrics and a
+	// function that stops them. If it is nil, this server runs no name servers.
+	ServeNames func(grpc.ServiceRegistrar) (metrics prometheus.Collector, stop func())
 
 	Limits  server.Limits
 	Upkeep  Upkeep

@@ -37,6 +37,9 @@ func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
 	mismatches := telemetry.CountersBy("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", "cause", mismatch.Found.All)
 	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls, s.refusalMetric()}
+	if s.nameMetrics != nil {
+		f.ofServer = append(f.ofServer, s.nameMetrics)
+	}
 	return f
 }
 

@@ -39,7 +39,7 @@ bench-files: build ## a name server's rate, memory and failover, handovers, a sh
 	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
-NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
+NAME_BENCHMARKS = Benchmark(Tree|TreeWithACLs|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
 bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
 	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
 

@@ -6,7 +6,8 @@
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
 //	lapse      the proof that the locks of an ended session can be reclaimed
-//	quota      what users and groups use, and their limits
+//	acl        access control lists, and the rights that they give
+//	quota      what users, groups and directories use, and their limits
 //	changefeed the inodes that have changed recently
 //	namelease  the rules of the leases on names
 //	redo       the log of a file's uncommitted changes
@@ -45,4 +46,5 @@
 //	F13 A lock passes to its node's next session only if no conflicting lock was granted in between, and its file was
 //	    not changed, renamed or removed. The node knows which locks it has lost before it uses that session.
 //	F14 A lack of space fails the write itself, which then changes nothing. An accepted write is committed, if necessary from a margin.
+//	F15 While the index has an ACL or a directory's quota, only nodes that honor it are served.
 package files

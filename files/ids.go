@@ -15,6 +15,9 @@ type Clock uint64
 // Session identifies a node to the name server. It is the clock at which the session was opened, and 0 is none.
 type Session uint64
 
+// Project identifies the quota of a directory, and labels the inodes below that. 0 is none.
+type Project uint32
+
 // VolumeNumber identifies one of a file system's data volumes. The first is 1.
 type VolumeNumber uint64
 

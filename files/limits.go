@@ -7,12 +7,13 @@ import (
 	"strake/internal/layout"
 )
 
-// The versions of the stored format: see packages journal and names. An index has the first version until
-// it holds a hard link, a pipe, a socket or an extended attribute, which FormatAnnotation must allow.
+// The versions of the stored format: see packages journal and names. An index gets a later version only once it holds
+// something that needs it, which FormatAnnotation must allow.
 const (
 	FirstFormat   = 1
-	LinksFormat   = 2
-	FormatVersion = LinksFormat
+	LinksFormat   = 2 // hard links, pipes, sockets and extended attributes
+	ACLFormat     = 3 // ACLs and the quotas of directories
+	FormatVersion = ACLFormat
 )
 
 // BlockSize is the unit of extents and addresses, in bytes.
@@ -32,9 +33,9 @@ const (
 	MaxOpen       = 3 << 15  // files on one node, of which one user may have 65,536
 	MaxLinks      = 65000    // names of one inode
 	MaxXattrBytes = 32 << 10 // the names and values of one inode's extended attributes
-	MaxQuotas     = 10_000
-	MaxReclaimed  = 50_000 // the advisory locks that a node can take into its next session
-	MaxLocks      = 1024   // the advisory locks of one node on one file
+	MaxQuotas     = 10_000   // of users and groups, and as many of directories
+	MaxReclaimed  = 50_000   // the advisory locks that a node can take into its next session
+	MaxLocks      = 1024     // the advisory locks of one node on one file
 )
 
 // The sizes of the volumes, which are thin and count towards no quota.
@@ -101,5 +102,5 @@ const RestoreEpochs = 1 << 32
 // Blocks returns the number of blocks needed to hold the given number of bytes.
 func Blocks(bytes uint64) uint64 { return (bytes + BlockSize - 1) / BlockSize }
 
-// XattrPrefix begins the names of the only extended attributes that a file system stores.
+// XattrPrefix begins the names of the only extended attributes that a file system stores, apart from ACLs.
 const XattrPrefix = "user."

@@ -88,7 +88,8 @@ func (c *Client) CreateFileSystem(ctx context.Context, name string, o FileSystem
 	return c.FileSystem(ctx, name)
 }
 
-// UpgradeFileSystem lets a file system hold hard links, pipes, sockets and extended attributes. With dryRun it only
+// UpgradeFileSystem gives a file system the newest format that the cell permits. In a finalized cell, that has ACLs and quotas on
+// directories. With dryRun it only
 // checks that the upgrade is allowed. Error: ErrNotFound.
 func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool) error {
 	op := "upgrade file system " + name

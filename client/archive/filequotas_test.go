@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"cmp"
 	"fmt"
 	"syscall"
 	"testing"
@@ -9,6 +10,8 @@ import (
 	"strake/client/archive"
 	"strake/e2e/inprocess"
 	"strake/files"
+	"strake/files/acl"
+	"strake/files/node"
 	"strake/files/paths"
 	"strake/internal/task"
 	"strake/proto/filespb"
@@ -22,6 +25,32 @@ func (w *world) limitNames(uid uint32, count *uint64) {
 	w.must(second(w.cell.Internal().Files().Meta().SetQuotas(w.Context(), request)))
 }
 
+func teamACL(uid uint32) acl.ACL {
+	return acl.New(acl.Entry{Tag: acl.Owner, Rights: 7}, acl.Entry{Tag: acl.NamedUser, ID: uid, Rights: 7},
+		acl.Entry{Tag: acl.OwningGroup}, acl.Entry{Tag: acl.Mask, Rights: 7}, acl.Entry{Tag: acl.Others})
+}
+
+// addTeam adds all that needs the third format to the file system of runs. The directory is over its quota.
+func (w *world) addTeam(on paths.Walker) {
+	ctx := w.Context()
+	w.must(on.Mkdir(ctx, "team", 0o750))
+	w.save(on, "team/plain", nil)
+	dir, err := on.Stat(ctx, "team", false)
+	w.must(cmp.Or(err, second(on.FS.SetACL(ctx, &filespb.SetAttr{Inode: uint64(dir.Inode), DefaultAcl: []byte(teamACL(7))}))))
+	w.save(on, "team/inherits", nil)
+	w.must(on.FS.SetDirectoryQuota(ctx, &filespb.SetDirectoryQuota{Inode: uint64(dir.Inode), Names: new(uint64(1))}))
+}
+
+// teamIsFull checks that the directory of addTeam has its quota, which counts its files.
+func (w *world) teamIsFull() {
+	w.Helper()
+	w.onNode("runs", func(on paths.Walker) {
+		if err := on.Mkdir(w.Context(), "team/more", 0o755); err != syscall.EDQUOT {
+			w.Errorf("a name beyond a directory's quota gets %v", err)
+		}
+	})
+}
+
 // makesTwoDirectories checks what a user gets for the second of them.
 func (w *world) makesTwoDirectories(uid uint32, prefix string, want error) {
 	w.Helper()
@@ -29,7 +58,7 @@ func (w *world) makesTwoDirectories(uid uint32, prefix string, want error) {
 	w.onNode("runs", func(on paths.Walker) {
 		var err error
 		for i := range 2 {
-			_, err = on.FS.Mkdir(w.Context(), files.RootInode, fmt.Sprint(prefix, uid, i), 0o755, uid, 0)
+			_, err = on.FS.Mkdir(w.Context(), files.RootInode, fmt.Sprint(prefix, uid, i), 0o755, node.Creator{UID: uid})
 		}
 		if err != want {
 			w.Errorf("user %d got %v, want %v", uid, err, want)
@@ -49,6 +78,7 @@ func TestARestoreBringsBackTheQuotasAndTheFilesBeyondThem(t *testing.T) {
 		w.must(second(w.store.Restore(w.Context(), w.cell, "runs@2", archive.RestoreOptions{})))
 		w.wantTree("runs", tree)
 		w.makesTwoDirectories(7, "after", syscall.EDQUOT)
+		w.teamIsFull()
 	})
 }
 
@@ -68,5 +98,6 @@ func TestAPromotedReplicaHasTheQuotasOfItsLastStep(t *testing.T) {
 		s.second.sameTree("runs", s.world, "runs@2")
 		s.second.makesTwoDirectories(7, "after", syscall.EDQUOT)
 		s.second.makesTwoDirectories(8, "after", nil)
+		s.second.teamIsFull()
 	})
 }

@@ -107,6 +107,9 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 			return nil, err
 		}
 	}
+	if err := filetree.AllowFormat(ctx, j.cell, head, view); err != nil {
+		return nil, err
+	}
 	if lost, err = j.restoreFiles(ctx, view, fs, salvage); err != nil {
 		return nil, err
 	}
@@ -149,10 +152,6 @@ func (j *restorer) prepareFileSystem(ctx context.Context, view *names.View, resu
 	if mark != "" || fs.Cache || fs.Snapshots > 0 {
 		return mark, j.nameInUse()
 	}
-	if fs.Format < int(view.Format()) {
-		return "", errs.New(errs.Version, "", "the archive has hard links, pipes, sockets or extended attributes, which %s cannot hold yet", head).
-			WithHint("upgrade all servers, run `strake fs upgrade %s`, and restore again", head)
-	}
 	return "", nil
 }
 
@@ -176,7 +175,7 @@ func (j *restorer) claim(ctx context.Context, fs *node.FS, digest string) error 
 func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.FS, salvage bool) ([]string, error) {
 	// No archived file can have this name, because an index cannot contain its own digest.
 	lock := fmt.Sprintf("%s-%.16s", restoreLock, j.manifest.Images[0].Digest)
-	h, err := fs.CreateFile(ctx, files.RootInode, lock, 0, 0, 0)
+	h, err := fs.CreateFile(ctx, files.RootInode, lock, 0, node.Creator{})
 	if err == syscall.EEXIST {
 		var a node.Attr
 		if a, err = fs.Lookup(ctx, files.RootInode, lock); err == nil {

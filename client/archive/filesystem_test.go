@@ -77,7 +77,13 @@ func (w *world) tree(name string) map[string]string {
 			for _, x := range xattrs {
 				content = fmt.Appendf(content, "%q=%q", x.Name, x.Value)
 			}
+			content = fmt.Appendf(content, "%q%q", a.AccessACL, a.DefaultACL)
 			tree[queue[0]] = fmt.Sprint(a.Mode, a.UID, a.GID, a.Blocks, a.Mtime, a.ExtraLinks, string(content))
+		}
+		quotas, err := on.FS.DirectoryQuotas(ctx)
+		w.must(err)
+		for _, q := range quotas {
+			tree[string(q.Path)] += fmt.Sprint(" with a quota of ", q.Balance.LimitBytes, q.Balance.LimitNames)
 		}
 	})
 	return tree
@@ -109,10 +115,11 @@ func (w *world) runs() map[string]string {
 			w.save(b, "d/model", writes{5000: random(3, 100)})
 			w.save(b, "sparse", writes{6 << 20: make([]byte, 4096), 100: random(4, 10)})
 			w.must(b.Remove(ctx, "gone"))
-			link, err := b.FS.Symlink(ctx, 1, "last", "d/model", 7, 8)
+			link, err := b.FS.Symlink(ctx, 1, "last", "d/model", node.Creator{UID: 7, GID: 8})
 			w.must(cmp.Or(err, second(b.FS.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(link.Inode), Mtime: new(int64(5))}))))
 		})
 		w.addLinks(a)
+		w.addTeam(a)
 	})
 	w.must(second(w.cell.CreateSnapshots(ctx, "runs@1")))
 	return w.tree("runs@1")
@@ -129,8 +136,8 @@ func (w *world) addLinks(on paths.Walker) {
 			w.must(second(on.FS.Link(ctx, a.Inode, files.RootInode, "same model")))
 		}
 	}
-	w.must(second(on.FS.Mknod(ctx, files.RootInode, "pipe", syscall.S_IFIFO|0o600, 1, 2)))
-	w.must(second(on.FS.Mknod(ctx, files.RootInode, "socket", syscall.S_IFSOCK|0o700, 1, 2)))
+	w.must(second(on.FS.Mknod(ctx, files.RootInode, "pipe", syscall.S_IFIFO|0o600, node.Creator{UID: 1, GID: 2})))
+	w.must(second(on.FS.Mknod(ctx, files.RootInode, "socket", syscall.S_IFSOCK|0o700, node.Creator{UID: 1, GID: 2})))
 }
 
 func TestAFileSystemComesBackInAnotherCell(t *testing.T) {
@@ -168,7 +175,7 @@ func TestAFileSystemComesBackInAnotherCell(t *testing.T) {
 	})
 }
 
-func TestATarFileHasLinksPipesAndAttributes(t *testing.T) {
+func TestATarFileHasLinksPipesAttributesAndACLs(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.runs()
 		w.create("runs@1")
@@ -180,10 +187,12 @@ func TestATarFileHasLinksPipesAndAttributes(t *testing.T) {
 			}
 			w.must(err)
 			got[h.Name] = fmt.Sprintf("%c %s %q", h.Typeflag, h.Linkname, h.PAXRecords["SCHILY.xattr.user.a%3Db"])
+			got[h.Name] += h.PAXRecords["SCHILY.acl.access"] + h.PAXRecords["SCHILY.acl.default"]
 		}
 		for name, want := range map[string]string{
 			"d/": `5  "\x00\xffd"`, "d/model": `0  "\x00\xffd/model"`, "sparse": `0  "\x00\xffsparse"`,
 			"same model": `1 d/model ""`, "pipe": `6  ""`, "socket": "", "./": `5  "\x00\xff/"`,
+			"team/": `5  ""` + teamACL(7).String(), "team/inherits": `0  ""` + teamACL(7).WithMode(0o640).String(),
 		} {
 			if got[name] != want {
 				w.Errorf("%s is %s, want %s", name, got[name], want)

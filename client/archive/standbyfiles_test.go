@@ -20,6 +20,7 @@ import (
 	"strake/client/archive/internal/filetree"
 	"strake/e2e/inprocess"
 	"strake/files"
+	"strake/files/acl"
 	"strake/files/node"
 	"strake/files/paths"
 	"strake/internal/layout"
@@ -64,7 +65,7 @@ func (w *world) shuffle(r *rand.Rand, changes int) {
 			name, other := anyPath(), anyPath()
 			a, absent := on.Stat(ctx, name, false)
 			dir, _ := on.Stat(ctx, path.Dir(other), false)
-			switch kind := r.IntN(14); {
+			switch kind := r.IntN(17); {
 			case kind < 2:
 				_ = on.Mkdir(ctx, name, 0o755)
 			case kind < 7:
@@ -77,9 +78,15 @@ func (w *world) shuffle(r *rand.Rand, changes int) {
 			case kind == 11 && a.Mode&syscall.S_IFMT == syscall.S_IFREG:
 				_, _ = on.FS.Link(ctx, a.Inode, dir.Inode, path.Base(other))
 			case kind == 11:
-				_, _ = on.FS.Symlink(ctx, dir.Inode, path.Base(other), fmt.Sprint("nowhere/", r.IntN(3)), 1, 1)
+				_, _ = on.FS.Symlink(ctx, dir.Inode, path.Base(other), fmt.Sprint("nowhere/", r.IntN(3)), node.Creator{UID: 1, GID: 1})
 			case kind == 12:
 				_, _ = on.FS.SetXattr(ctx, &filespb.SetXattr{Inode: uint64(a.Inode), Xattr: &filespb.Xattr{Name: []byte("user." + other), Value: []byte(name)}, Remove: r.IntN(2) == 0})
+			case kind == 13:
+				_, _ = on.FS.SetACL(ctx, &filespb.SetAttr{Inode: uint64(a.Inode), AccessAcl: []byte([]acl.ACL{"", teamACL(1), teamACL(2)}[r.IntN(3)])})
+			case kind == 14:
+				_, _ = on.FS.SetACL(ctx, &filespb.SetAttr{Inode: uint64(dir.Inode), DefaultAcl: []byte([]acl.ACL{"", teamACL(1), teamACL(2)}[r.IntN(3)])})
+			case kind == 15:
+				_ = on.FS.SetDirectoryQuota(ctx, &filespb.SetDirectoryQuota{Inode: uint64(dir.Inode), Names: new(100 + r.Uint64N(9)), Remove: r.IntN(2) == 0})
 			default:
 				_, _ = on.FS.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(a.Inode), Mode: new(0o700 | r.Uint32N(0o100)), Uid: new(r.Uint32N(3))})
 			}

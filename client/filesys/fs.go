@@ -166,7 +166,8 @@ func (f *FS) ReadDir(ctx context.Context, name string) (names []string, _ error)
 	}
 }
 
-// Mkdir creates a directory. No umask applies to perm, which may have the setuid, setgid and sticky bits.
+// Mkdir creates a directory. No umask applies to perm, which may have the setuid, setgid and sticky bits. As for a new file,
+// the parent's default ACL applies.
 func (f *FS) Mkdir(ctx context.Context, name string, perm fs.FileMode) error {
 	return iofs.PathError("mkdir", name, f.walker.Mkdir(ctx, name, modeBits(perm)))
 }
@@ -201,7 +202,8 @@ func (f *FS) Remove(ctx context.Context, name string) error {
 }
 
 // Rename moves a file or a directory atomically, and replaces any entry that has the new name. Unlike os.Rename, it
-// returns an *fs.PathError, which has the old name even if the new one is at fault.
+// returns an *fs.PathError, which has the old name even if the new one is at fault. The error matches syscall.EXDEV
+// if the name would enter or leave a directory that has a quota.
 func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/files/node"
 )
 
 func TestMkdirAllCreatesWhatIsMissing(t *testing.T) {
@@ -63,7 +64,7 @@ func TestNewFilesAndDirectoriesKeepSpecialModeBits(t *testing.T) {
 func TestPackageTarFindsTheOwner(t *testing.T) {
 	onFakeTime(t, func(t *testing.T, cell *client.Cell, fsys *FS) {
 		ctx := t.Context()
-		must(t, errorOf(fsys.walker.FS.Mkdir(ctx, top(t, fsys), "dir", 0o755, 1234, 5678)))
+		must(t, errorOf(fsys.walker.FS.Mkdir(ctx, top(t, fsys), "dir", 0o755, node.Creator{UID: 1234, GID: 5678})))
 		must(t, errorOf(cell.CreateSnapshots(ctx, "fs@one")))
 		for _, name := range []string{"fs", "fs@one"} {
 			info, err := fs.Stat(open(t, cell, name).FS(ctx), "dir")

@@ -15,6 +15,7 @@ import (
 	"testing/fstest"
 
 	"strake/client"
+	"strake/files/node"
 )
 
 func TestAFileSystemAndItsSnapshotAreStandardFSs(t *testing.T) {
@@ -48,7 +49,7 @@ func TestLinksPipesAndSocketsAreNotRegularFiles(t *testing.T) {
 		ctx := t.Context()
 		symlink(t, fsys, "link", "../outside")
 		for name, mode := range map[string]uint32{"pipe": syscall.S_IFIFO, "socket": syscall.S_IFSOCK} {
-			_, err := fsys.walker.FS.Mknod(ctx, top(t, fsys), name, mode|0o666, 0, 0)
+			_, err := fsys.walker.FS.Mknod(ctx, top(t, fsys), name, mode|0o666, node.Creator{})
 			must(t, err)
 		}
 		for name, want := range map[string]fs.FileMode{"link": fs.ModeSymlink, "pipe": fs.ModeNamedPipe, "socket": fs.ModeSocket} {
@@ -113,7 +114,7 @@ func writeFile(t *testing.T, fsys *FS, name, text string) {
 // symlink creates a link in the top directory, as a mount would.
 func symlink(t *testing.T, fsys *FS, name, target string) {
 	t.Helper()
-	_, err := fsys.walker.FS.Symlink(t.Context(), top(t, fsys), name, target, 0, 0)
+	_, err := fsys.walker.FS.Symlink(t.Context(), top(t, fsys), name, target, node.Creator{})
 	must(t, err)
 }
 
@@ -121,7 +122,7 @@ func TestTheFSShowsSpecialModeBits(t *testing.T) {
 	onFakeTime(t, func(t *testing.T, _ *client.Cell, fsys *FS) {
 		for bit, want := range map[uint32]fs.FileMode{syscall.S_ISUID: fs.ModeSetuid, syscall.S_ISGID: fs.ModeSetgid, syscall.S_ISVTX: fs.ModeSticky} {
 			name := fmt.Sprint(bit)
-			_, err := fsys.walker.FS.Mknod(t.Context(), top(t, fsys), name, syscall.S_IFIFO|bit|0o755, 0, 0)
+			_, err := fsys.walker.FS.Mknod(t.Context(), top(t, fsys), name, syscall.S_IFIFO|bit|0o755, node.Creator{})
 			must(t, err)
 			info, err := fs.Stat(fsys.FS(t.Context()), name)
 			must(t, err)

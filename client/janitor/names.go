@@ -3,6 +3,7 @@ package janitor
 import (
 	"context"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/client"
@@ -17,7 +18,7 @@ import (
 const nameServerHeaders = 16 << 10
 
 // ServeNames lets a chunk server run name servers, until it calls stop. It is the value for chunkd.Config.ServeNames.
-func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
+func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (metrics prometheus.Collector, stop func()) {
 	host := server.NewHost(func(ctx context.Context) (files.Cell, func(), error) {
 		cfg := j.config()
 		cfg.Owner = ownerOf(layout.NameServerJob)
@@ -30,7 +31,7 @@ func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
 	}, j.log)
 	audited, stopReports := j.reportWriters(host)
 	filespb.RegisterNameServersServer(on, audited)
-	return func() {
+	return host.Metrics(), func() {
 		host.Close()
 		stopReports()
 	}

@@ -82,6 +82,14 @@ groups:
           summary: "cell {{ $labels.cell }}: tenant {{ $labels.tenant_name }} has used over 90 % of its quota of {{ $labels.what }}"
           action: "strake tenant show {{ $labels.tenant_name }}"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#straketenantnearquota'
+      - alert: StrakeFileQuotaNear
+        expr: max by (cell, file_system, kind, id, path, what) (strake_fs_usage / strake_fs_quota) > 0.9
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: {{ $labels.kind }} {{ or $labels.path $labels.id }} in {{ $labels.file_system }} has used over 90 % of its quota of {{ $labels.what }}"
+          action: "strake fs quota ls {{ $labels.file_system }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakefilequotanear'
       - alert: StrakeWritesStalled
         expr: max by (cell) (strake_cell_conditions{kind=~"no_space|writes_blocked|recovery_blocked"}) > 0
         for: 2m

@@ -86,7 +86,7 @@ func (p *processes) host() *localcell.Process {
 }
 
 func saveFile(ctx context.Context, fs *node.FS, name string, data []byte) error {
-	h, err := fs.CreateFile(ctx, files.RootInode, name, 0o644, 0, 0)
+	h, err := fs.CreateFile(ctx, files.RootInode, name, 0o644, node.Creator{})
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func BenchmarkNameServer(b *testing.B) {
 		b.ReportMetric(count/after.Used(before)[bench.RoleChunkd], name+"/core-s")
 	}
 	measure("creates", func(fs *node.FS, name string) (node.Attr, error) {
-		return fs.Mkdir(ctx, files.RootInode, name, 0, 0, 0)
+		return fs.Mkdir(ctx, files.RootInode, name, 0, node.Creator{})
 	})
 	measure("lookups", func(fs *node.FS, name string) (node.Attr, error) { return fs.Lookup(ctx, files.RootInode, name) })
 }

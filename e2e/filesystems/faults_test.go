@@ -164,7 +164,7 @@ func (p *peer) do(c call) (out outcome) {
 	var attr node.Attr
 	switch ctx, name := p.w.ctx, fmt.Sprint(c.name); c.op {
 	case "mkdir":
-		attr, out.err = p.FS.Mkdir(ctx, files.RootInode, name, 0, 0, 0)
+		attr, out.err = p.FS.Mkdir(ctx, files.RootInode, name, 0, node.Creator{})
 	case "lookup":
 		attr, out.err = p.FS.Lookup(ctx, files.RootInode, name)
 	case "rename":

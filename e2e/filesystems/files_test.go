@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
+	"strake/files/node"
 	"strake/files/paths"
 	"strake/internal/errs"
 	"strake/internal/identity"
@@ -205,7 +206,7 @@ func TestPathsAndPermissions(t *testing.T) {
 		must(w.t, errors.Join(a.Mkdir(ctx, "d", 0o755), a.Mkdir(ctx, "d/e", 0o700)))
 		a.save("d/e/\xff\n", []byte("odd"))
 		for name, target := range map[string]string{"near": "d/../d/e", "far": "/etc", "loop": "loop"} {
-			_, err := a.FS.Symlink(ctx, 1, name, target, 0, 0)
+			_, err := a.FS.Symlink(ctx, 1, name, target, node.Creator{})
 			must(w.t, err)
 		}
 		a.sees("/near/./\xff\n", []byte("odd"))

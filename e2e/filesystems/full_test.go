@@ -55,7 +55,7 @@ func TestNewNamesAreRefusedBeforeTheIndexHasNoRoomToRemoveThem(t *testing.T) {
 		target := strings.Repeat("x", files.MaxTarget)
 		var err error
 		for i := 0; err == nil; i++ {
-			_, err = a.FS.Symlink(w.ctx, files.RootInode, fmt.Sprint("link", i), target, 0, 0)
+			_, err = a.FS.Symlink(w.ctx, files.RootInode, fmt.Sprint("link", i), target, node.Creator{})
 			time.Sleep(10 * time.Millisecond) // of fake time, in which the name server reports
 		}
 		fails(w.t, err, syscall.ENOSPC)

@@ -42,6 +42,12 @@ func mountsCaching(t *testing.T, o client.FileSystemOptions, names time.Duration
 	c, dir := inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}), t.TempDir()
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", o)
 	must(t, err)
+	mountTwice(t, c, dir, names)
+	return dir
+}
+
+// mountTwice mounts the file system "fs" on a and b in a directory, until the test ends.
+func mountTwice(t *testing.T, c *inprocess.Cell, dir string, names time.Duration) {
 	for _, name := range []string{"a", "b"} {
 		problems := slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}) // They explain an EIO.
 		fs, err := filesys.Open(t.Context(), c.Dial(), "fs", filesys.Options{Logger: slog.New(problems).With("test", t.Name(), "mount", name)})
@@ -54,7 +60,6 @@ func mountsCaching(t *testing.T, o client.FileSystemOptions, names time.Duration
 			must(t, fs.Close(context.Background()))
 		})
 	}
-	return dir
 }
 
 // notOffered lists the tests of go-fuse that need what a file system does not have.

@@ -239,10 +239,10 @@ func TestExtendedAttributesAndLinkTargetsCountAgainstAQuota(t *testing.T) {
 		w.limit(filespb.Account_USER, ada, 10*kib, 0)
 		a := w.node().as(ada)
 		link := func(name string) error {
-			_, err := a.FS.Symlink(w.ctx, files.RootInode, name, strings.Repeat("x", 3*kib), ada, team)
+			_, err := a.FS.Symlink(w.ctx, files.RootInode, name, strings.Repeat("x", 3*kib), node.Creator{UID: ada, GID: team})
 			return err
 		}
-		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, ada, team)
+		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, node.Creator{UID: ada, GID: team})
 		must(w.t, err)
 		set := func(bytes int) error {
 			_, err := a.FS.SetXattr(w.ctx, &filespb.SetXattr{Inode: uint64(dir.Inode), Xattr: &filespb.Xattr{Name: []byte("user.a"), Value: make([]byte, bytes)}})

@@ -10,13 +10,14 @@ import (
 	"strake/client"
 	"strake/e2e/inprocess"
 	"strake/files"
+	"strake/files/node"
 )
 
 func TestCallsInADirectoryThatAnotherNodeHasRemovedFailWithENOENT(t *testing.T) {
 	inWorld(t, inprocess.Options{Direct: true}, client.FileSystemOptions{}, func(w *world) {
 		a, b := w.node(), w.node()
 		a.save("f", nil)
-		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, 0, 0)
+		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, node.Creator{})
 		must(w.t, err)
 		must(w.t, b.Remove(w.ctx, "d"))
 
@@ -24,7 +25,7 @@ func TestCallsInADirectoryThatAnotherNodeHasRemovedFailWithENOENT(t *testing.T) 
 		fails(w.t, err, syscall.ENOENT)
 		_, _, err = a.FS.List(w.ctx, dir.Inode, "", false)
 		fails(w.t, err, syscall.ENOENT)
-		_, err = a.FS.CreateFile(w.ctx, dir.Inode, "f", 0o644, 0, 0)
+		_, err = a.FS.CreateFile(w.ctx, dir.Inode, "f", 0o644, node.Creator{})
 		fails(w.t, err, syscall.ENOENT)
 		fails(w.t, a.FS.Remove(w.ctx, dir.Inode, "f", false), syscall.ENOENT)
 		fails(w.t, a.FS.Rename(w.ctx, files.RootInode, "f", dir.Inode, "f", false), syscall.ENOENT)

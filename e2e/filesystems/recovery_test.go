@@ -40,7 +40,7 @@ func (w *world) churn(p *peer) {
 		group.Go(func() {
 			name := fmt.Sprint("link", worker)
 			for range 36 {
-				_, err := p.FS.Symlink(w.ctx, files.RootInode, name, target, 0, 0)
+				_, err := p.FS.Symlink(w.ctx, files.RootInode, name, target, node.Creator{})
 				if err == nil {
 					err = p.FS.Remove(w.ctx, files.RootInode, name, false)
 				}

@@ -26,13 +26,25 @@ func (p *processes) packTree() string {
 }
 
 // BenchmarkTree works on a tree of small files, each time through a fresh mount.
-func BenchmarkTree(b *testing.B) {
+func BenchmarkTree(b *testing.B) { benchmarkTree(b, "") }
+
+// BenchmarkTreeWithACLs does that in a file system whose files all inherit an ACL. A baseline has none.
+func BenchmarkTreeWithACLs(b *testing.B) {
+	benchmarkTree(b, "setfacl -dm u:61001:rwx,g:62000:rx .")
+}
+
+func benchmarkTree(b *testing.B, prepare string) {
 	compare(b, func(p *processes) func(figures) {
 		archive := p.packTree()
+		if p.binary != *baseline {
+			p.withMounts(1, nil, func(dirs []string) { p.script(dirs[0], prepare) })
+		}
 		return func(f figures) {
 			p.timeScript(f, "tar-x", "tar xf "+archive)
 			time.Sleep(restTime)
 			p.timeScript(f, "read", "tar c crypto | wc -c")
+			// The kernel reads no ACL for an inode's owner.
+			p.timeScript(f, "read-as-another", "setpriv --reuid 61001 --regid 61001 --clear-groups tar c crypto | wc -c")
 			p.timeScript(f, "ls-lR", "ls -lR crypto | wc -l")
 			p.timeScript(f, "ls-lR-cache-names", "ls -lR crypto | wc -l", "--cache-names", "1m")
 			p.timeScript(f, "rm-rf", "rm -rf crypto")

@@ -163,7 +163,7 @@ func longestCalls(b *testing.B, fs *node.FS, work func() error) (lookup, change 
 		return err
 	})
 	probe(&change, func() error {
-		_, err := fs.Symlink(b.Context(), files.RootInode, fmt.Sprint(time.Now().UnixNano()), "target", 0, 0)
+		_, err := fs.Symlink(b.Context(), files.RootInode, fmt.Sprint(time.Now().UnixNano()), "target", node.Creator{})
 		return err
 	})
 	group.Go(func() error {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/client"
@@ -66,7 +67,7 @@ type hosting struct {
 	w *world
 }
 
-func (h hosting) ServeNames(on grpc.ServiceRegistrar) func() {
+func (h hosting) ServeNames(on grpc.ServiceRegistrar) (prometheus.Collector, func()) {
 	host := server.NewHost(func(ctx context.Context) (files.Cell, func(), error) {
 		cell, err := client.Dial(ctx, h.w.Config(client.Config{Owner: layout.JobOwner(layout.NameServerJob, "a test")}))
 		if err != nil {
@@ -78,7 +79,7 @@ func (h hosting) ServeNames(on grpc.ServiceRegistrar) func() {
 		return cell.Internal().Files(), func() { cell.Close() }, nil
 	}, quiet)
 	filespb.RegisterNameServersServer(on, host)
-	return host.Close
+	return host.Metrics(), host.Close
 }
 
 func inWorld(t *testing.T, o inprocess.Options, fs client.FileSystemOptions, test func(*world)) {

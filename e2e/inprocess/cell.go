@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
@@ -102,7 +103,7 @@ type Options struct {
 // Jobs is what a chunk server does as a client of its cell. A *janitor.Janitor implements it.
 type Jobs interface {
 	chunkd.Recoverer
-	ServeNames(grpc.ServiceRegistrar) (stop func())
+	ServeNames(grpc.ServiceRegistrar) (metrics prometheus.Collector, stop func())
 }
 
 func (o Options) withDefaults() Options {

@@ -84,7 +84,7 @@ func (w *world) checkWatchedDir(t linux.Thread, n *watchedDir) {
 
 func (w *world) newWatchedDir(path string) *watchedDir {
 	ctx := context.Background()
-	dir, err := w.outside.Mkdir(ctx, files.RootInode, path, 0o777, 0, 0)
+	dir, err := w.outside.Mkdir(ctx, files.RootInode, path, 0o777, node.Creator{})
 	must(err)
 	n := &watchedDir{outside: w.outside, path: path, dir: dir.Inode, file: w.create(file, []byte{1})}
 	must(w.outside.Rename(ctx, files.RootInode, file, n.dir, file, false))

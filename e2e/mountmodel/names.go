@@ -8,6 +8,7 @@ import (
 
 	"strake/e2e/mountmodel/linux"
 	"strake/files"
+	"strake/files/node"
 )
 
 // playRotation has another node keep replacing a file. An open must succeed, and reach a file that
@@ -88,9 +89,9 @@ func playStatus(w *world) {
 // playDirectories looks a directory up after another node has moved it, and during an outage.
 func playDirectories(w *world) {
 	ctx := context.Background()
-	parent, err := w.outside.Mkdir(ctx, files.RootInode, "parent", 0o777, 0, 0)
+	parent, err := w.outside.Mkdir(ctx, files.RootInode, "parent", 0o777, node.Creator{})
 	must(err)
-	_, err = w.outside.Mkdir(ctx, files.RootInode, "d", 0o777, 0, 0)
+	_, err = w.outside.Mkdir(ctx, files.RootInode, "d", 0o777, node.Creator{})
 	must(err)
 	k := w.boot(1, setup{})[0]
 	t := k.Thread(0)

@@ -8,6 +8,7 @@ import (
 
 	"strake/e2e/mountmodel/linux"
 	"strake/files"
+	"strake/files/node"
 )
 
 // scene is a test scenario: a set of programs, with checks of what they read and of what they leave in the
@@ -33,7 +34,7 @@ const file = "f"
 // create makes a file in the top directory, bypassing the kernels.
 func (w *world) create(name string, content []byte) files.Inode {
 	ctx := context.Background()
-	h, err := w.outside.CreateFile(ctx, files.RootInode, name, 0o666, 0, 0)
+	h, err := w.outside.CreateFile(ctx, files.RootInode, name, 0o666, node.Creator{})
 	must(err)
 	_, err = h.WriteAt(ctx, content, 0)
 	must(err)

@@ -33,12 +33,19 @@ const (
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
 	// checkpointBytes is the length of the index's log at which a checkpoint is due.
 	checkpointBytes = 128 << 10
+	// labelBatch is small, so that faults meet the walk of a new quota.
+	labelBatch = 1
 	// nodeExpiry is more than a name server waits for an unresponsive node.
 	nodeExpiry = 22 * time.Second
 )
 
+// teams reports whether the cell is finalized, so that its file system can have ACLs and quotas on directories. In the
+// other seeds it keeps the first format.
+func (o Options) teams() bool { return o.Files && o.Seed%4 != 3 }
+
 func (s *Sim) playFiles() {
 	s.files = filework.NewModel(s.Loop, s.Chance(caches))
+	s.files.Teams = s.opts.teams() && !s.files.Cache
 	s.files.Exposed = s.holderFault
 	s.Opaque = true
 	s.build()
@@ -194,7 +201,7 @@ func (c *chunkServer) startNameServer(q *filespb.StartNameServerRequest) error {
 	s.newestHost = c
 	c.job(simclient.Options{Owner: layout.JobOwner(layout.NameServerJob, c.String()), Clean: s.features.cleaning()}, func(j *simclient.Client) error {
 		n.process, n.Server = j, server.New(context.Background(), server.Config{RT: j.Runtime, Log: slog.New(expiries{slog.DiscardHandler, s}), Cell: j.FileBackend(),
-			ID: q.Id, Tenant: q.Tenant, Name: q.Name, ChunkServer: q.Server, Secret: n.secret, CheckpointBytes: checkpointBytes})
+			ID: q.Id, Tenant: q.Tenant, Name: q.Name, ChunkServer: q.Server, Secret: n.secret, CheckpointBytes: checkpointBytes, LabelBatch: labelBatch})
 		return n.Run()
 	}, func(err error) {
 		s.Note("name server ends", uint64(c.number), uint64(errs.KindOf(err)))

@@ -73,6 +73,9 @@ type proposal struct {
 func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
 	// A cell at a lower level would have to be raised before the first commands of the seed.
 	form := state.FormCell{Cell: disk.CellID, ShardLength: shardLength, Version: uint32(version.Base)}
+	if s.opts.teams() {
+		form.Version = uint32(version.ACLs)
+	}
 	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(form)}}
 	for i := range m.replicas {
 		m.replicas[i] = &metaReplica{Process: des.Process{Loop: s.Loop, Node: des.Node(i), Up: true}, m: m, number: i, machine: server.NewMachine(nil)}

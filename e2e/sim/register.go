@@ -12,6 +12,7 @@ import (
 	"strake/e2e/sim/disk"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -43,7 +44,8 @@ func (c *chunkServer) register() {
 	c.heardBack = false
 	addr := strconv.Itoa(c.number)
 	c.ask(&pb.RegisterServerRequest{Cell: uint64(disk.CellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr, Domain: c.domain(),
-		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation), Tier: uint32(c.tier())}}},
+		NewestLevel: uint32(version.Newest),
+		Devices:     []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation), Tier: uint32(c.tier())}}},
 		func(r any, err error) {
 			if err != nil || c.serving {
 				return
@@ -88,7 +90,7 @@ func (c *chunkServer) beat() {
 	if c.s.features.full {
 		reserved -= min(reserved, stored)
 	}
-	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),
+	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), NewestLevel: uint32(version.Newest), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),
 		TotalBytes: disk.Bytes / c.s.scale, ReservedBytes: reserved, UsedBytes: stored, OtherBytes: c.s.filler, State: c.state().String()}}},
 		func(_ any, err error) {
 			if errs.KindOf(err) == errs.NotFound {

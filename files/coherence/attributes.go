@@ -8,23 +8,31 @@ const SettleTime = time.Second
 
 // Attributes are the inode attributes that the kernel must not use once they are stale.
 type Attributes struct {
-	Regular        bool
-	Version, Size  uint64
-	Mtime          int64
-	Mode, UID, GID uint32 // The mode is 0 while nothing is known.
+	Regular               bool
+	Version, Size         uint64
+	Mtime                 int64
+	Mode, UID, GID        uint32 // The mode is 0 while nothing is known.
+	AccessACL, DefaultACL string
 }
 
 // Differ reports whether the kernel must stop using a in favor of b. A directory's times may lag.
 func (a Attributes) Differ(b Attributes) bool {
 	content := a.Version != b.Version || a.Size != b.Size || a.Mtime != b.Mtime
-	rights := a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID
+	rights := a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.otherACLs(b)
 	return content && a.Regular || rights
+}
+
+func (a Attributes) otherACLs(b Attributes) bool {
+	return a.AccessACL != b.AccessACL || a.DefaultACL != b.DefaultACL
 }
 
 // Observe compares attributes from the node with the newest known ones, and reports whether they replace
 // the known ones. exclusive says that no other node can change the file now.
 func (in *Inode) Observe(now time.Time, known, reported Attributes, exclusive bool) (newest bool) {
 	newest = reported.Version >= known.Version
+	if newest && known.Mode != 0 && known.otherACLs(reported) { // (cached-acls)
+		in.state.StaleLease = true
+	}
 	switch {
 	case known.Mode == 0: // It is the top directory, or an inode from before a crash.
 	case exclusive: // Every change comes through the kernel.

@@ -15,6 +15,8 @@
 //   - cached-attributes: It holds an inode's attributes for the time that the reply gave, counted
 //     from when it applies the reply. Afterwards it asks again before an open, a stat, a read or a seek
 //     to the end. It never asks before a write or a page fault.
+//   - cached-acls: It holds an inode's ACLs without a time limit. It drops them on an invalidation, before it asks for the
+//     attributes, and when it has looked up a name again. The lookup of a name that it does not hold leaves them as they are.
 //   - discarded-replies: The thread that sent a request applies the reply, after any delay. The
 //     kernel discards the attributes in a reply if it has touched the inode since it sent the
 //     request: by another reply, by a write, or on an invalidation. So an old reply that is applied

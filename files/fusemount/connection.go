@@ -39,6 +39,7 @@ const (
 	takeoversKey = "takeovers"
 	dirKey       = "directory"
 	entryKey     = "table-entry"
+	aclsKey      = "acls" // is present if the mount was made with Options.ACLs
 	// inputsKey and maintainedKey have the value of takeovers. Release 0.6.0 discards the slots' inputs and the
 	// advisory locks if they have another value, and no earlier release writes maintainedKey.
 	inputsKey     = "inputs"
@@ -117,6 +118,10 @@ func (c *Connection) Takeovers() uint64 {
 	return c.takeovers
 }
 
+// HasACLs reports whether the mount was made with Options.ACLs. A program that knows no ACLs must not take such a mount over,
+// because it would ignore the umask. The connection must have a ledger.
+func (c *Connection) HasACLs() bool { return c.Ledger.Get(aclsKey) != nil }
+
 // Dir returns the absolute path of the mount point, once there is one.
 func (c *Connection) Dir() string { return c.dir }
 
@@ -139,7 +144,11 @@ func (c *Connection) mount(dir string, o Options) (err error) {
 		return err
 	}
 	if c.Ledger != nil {
-		if err := c.Ledger.Put(dirKey, []byte(c.dir)); err != nil {
+		err = c.Ledger.Put(dirKey, []byte(c.dir))
+		if o.ACLs {
+			err = errors.Join(err, c.Ledger.PutJSON(aclsKey, true))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -219,7 +219,8 @@ func keyOfReply(header *fuse.InHeader) string {
 // remember keeps a reply for the interim of a later process, if an interim would need it.
 func (s *server) remember(header *fuse.InHeader, reply []byte) {
 	key := keyOfReply(header)
-	if key == "" || s.ledger == nil || copyOf[fuse.OutHeader](reply).Status != 0 {
+	ofTop := header.NodeId == fuse.FUSE_ROOT_ID // Another directory may have a quota of its own.
+	if key == "" || !ofTop || s.ledger == nil || copyOf[fuse.OutHeader](reply).Status != 0 {
 		return
 	}
 	body := reply[outHeaderBytes:]

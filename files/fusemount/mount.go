@@ -42,6 +42,8 @@ type Options struct {
 	CachesNames bool
 	// CheckModes makes the kernel check the modes of files also for the mount's own user.
 	CheckModes bool
+	// ACLs makes the kernel enforce the ACLs that the file system shows, and leave the umask to it.
+	ACLs bool
 	// Locks makes the kernel pass flock and fcntl locks on, instead of keeping them itself.
 	Locks bool
 	// Connection, if not nil, lets other processes take the mount over.
@@ -88,7 +90,9 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 		return nil, errs.Wrap(err, "mount on %s", dir)
 	}
 	m := &Mount{connection: c, done: make(chan struct{})}
-	if !inherited {
+	if inherited {
+		o.ACLs = c.HasACLs()
+	} else {
 		c.server = newServer(c, o.Logger)
 	}
 	c.server.fs, c.server.protocol = fs, fuse.NewProtocolServer(fs, protocolOptions(o))
@@ -150,6 +154,9 @@ func protocolOptions(o Options) *fuse.MountOptions {
 	// With mapped IDs, the kernel leaves the user out of most requests, even on the mount without a
 	// mapping. A mutable file system needs that user to check the rights of an open that it restarts.
 	m.IDMappedMount = !o.Mutable && o.kernelChecksModes()
+	if o.ACLs { // The longer form of SETXATTR says when an ACL clears the set-group-ID bit.
+		m.ExtraCapabilities |= fuse.CAP_POSIX_ACL | fuse.CAP_DONT_MASK | fuse.CAP_SETXATTR_EXT
+	}
 	if o.Writable {
 		m.ExtraCapabilities |= fuse.CAP_DIRECT_IO_ALLOW_MMAP
 	}

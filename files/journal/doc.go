@@ -1,6 +1,6 @@
 // Package journal stores a kv.Tree on an index volume, as a checkpoint and a log of batches.
 //
-// # Format, versions 1 and 2
+// # Format, versions 1 to 3
 //
 //	0       the superblock; zeros in a new volume
 //	4 GiB   checkpoint area 0

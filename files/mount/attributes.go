@@ -52,11 +52,13 @@ func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 
 // ownerBits returns a user's permissions on an inode, ignoring groups, in the position of the owner's mode
 // bits.
-func ownerBits(a node.Attr, uid uint32) uint32 {
-	if a.UID == uid {
-		return a.Mode & 0o700
+func ownerBits(a node.Attr, uid uint32) (bits uint32) {
+	for right := uint32(1); right <= 4; right <<= 1 {
+		if a.Protection().Allows(uid, nil, right) {
+			bits |= right << 6
+		}
 	}
-	return a.Mode & 0o007 << 6
+	return bits
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
@@ -133,7 +135,7 @@ func (f *fileSystem) confirmRights(ctx context.Context, dir files.Inode) error {
 	}
 	guessed := f.root.Load()
 	a, _, err := f.fs.GetAttr(ctx, dir)
-	if err == nil && (a.Mode != guessed.Mode || a.UID != guessed.UID || a.GID != guessed.GID) {
+	if err == nil && a.Protection() != guessed.Protection() {
 		return syscall.ESTALE
 	}
 	return err

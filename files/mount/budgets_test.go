@@ -11,6 +11,7 @@ import (
 
 	"strake/files"
 	"strake/files/filestest"
+	"strake/files/node"
 	"strake/files/node/writebuf"
 	"strake/files/paths"
 	"strake/internal/membudget"
@@ -94,7 +95,7 @@ write("starved/output", "x" * (80 << 20))`)
 	must(t, err)
 	from, err := job.OpenFound(t.Context(), found, false)
 	must(t, err)
-	to, err := job.CreateFile(t.Context(), files.RootInode, "second copy", 0o644, 0, 0)
+	to, err := job.CreateFile(t.Context(), files.RootInode, "second copy", 0o644, node.Creator{})
 	must(t, err)
 	piece := make([]byte, 1<<20)
 	for off := 0; off < int(found.Size); off += len(piece) {

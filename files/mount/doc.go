@@ -2,7 +2,7 @@
 // carries out what package coherence decides. That package names the kernel's behaviors and the
 // mount's rules, and comments here use those names.
 //
-// The kernel checks permissions, and serves pipes and sockets. It also keeps the locks of
+// The kernel checks permissions and ACLs, and serves pipes and sockets. It also keeps the locks of
 // directories, and all locks if the node does not share them. A snapshot needs none of the rules:
 // see snapshot.go.
 //

@@ -58,9 +58,11 @@ type fileSystem struct {
 	policy    *coherence.Policy
 	waits     *kernelWaits
 	onlyUser  *uint32
-	programOf func(locks.Lock) node.Program // see Host
-	device    string                        // as in fusemount.Opened; it is set before there is any handle
-	root      atomic.Pointer[node.Attr]     // as last seen
+	// enforcesACLs is false in a cache, and in a mount that release 0.6.0 has made.
+	enforcesACLs bool
+	programOf    func(locks.Lock) node.Program // see Host
+	device       string                        // as in fusemount.Opened; it is set before there is any handle
+	root         atomic.Pointer[node.Attr]     // as last seen
 	// topIsGuessed says that the kernel has last got the top directory's attributes from root, and not from the name server.
 	topIsGuessed atomic.Bool
 
@@ -92,7 +94,7 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	}
 	o.Mutable = !fs.ReadOnly()
 	o.CachesNames = o.CacheNames > 0
-	o.CheckModes = true
+	o.CheckModes, o.ACLs = true, !fs.Cache()
 	o.Locks = fs.SharesLocks()
 	o.Writable = o.Writable && !fs.ReadOnly()
 	if o.Writable && !o.Locks {
@@ -121,6 +123,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		waits:         newKernelWaits(h.RT, o.Logger),
 		programOf:     h.ProgramOf,
 		device:        o.Connection.Device(),
+		enforcesACLs:  !fs.Cache() && !lacksACLs(o.Connection),
 		onlyUser:      o.OnlyUser,
 		restarts:      reopen.NewTable(h.RT),
 		writeBackRoom: semaphore.NewWeighted(maxWriteBack),
@@ -174,27 +177,4 @@ func (f *fileSystem) ended() {
 	f.records.stop()
 	f.restarts.Close()
 	f.requests.Close()
-}
-
-func (f *fileSystem) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	return f.requests.Run(in, func(ctx context.Context) error {
-		ctx, cancel := f.rt.WithTimeout(ctx, statTimeout)
-		defer cancel()
-		u, err := f.fs.Usage(ctx)
-		if err != nil {
-			u = f.fs.LastUsage()
-		}
-		free := u.Blocks - min(u.Blocks, u.Used)
-		*out = fuse.StatfsOut{
-			Bsize:   files.BlockSize,
-			Frsize:  files.BlockSize,
-			NameLen: files.MaxName,
-			Blocks:  u.Blocks,
-			Bfree:   free,
-			Bavail:  free,
-			Files:   files.MaxNames,
-			Ffree:   files.MaxNames - min(files.MaxNames, u.Names),
-		}
-		return nil
-	})
 }

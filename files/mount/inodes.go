@@ -197,7 +197,7 @@ func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
 // coherenceAttrs returns the attributes that matter for coherence.
 func coherenceAttrs(a node.Attr) coherence.Attributes {
 	return coherence.Attributes{Regular: isRegular(a), Version: uint64(a.Version), Size: a.Size, Mtime: a.Mtime,
-		Mode: a.Mode, UID: a.UID, GID: a.GID}
+		Mode: a.Mode, UID: a.UID, GID: a.GID, AccessACL: string(a.AccessACL), DefaultACL: string(a.DefaultACL)}
 }
 
 // noteHiddenChanges records two kinds of change that the attributes may not show. One is a rollback to the

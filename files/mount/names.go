@@ -87,13 +87,13 @@ func (f *fileSystem) Forget(id, lookups uint64) {
 
 func (f *fileSystem) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
-		return f.fs.Mkdir(ctx, f.ids.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+		return f.fs.Mkdir(ctx, f.ids.Inode(in.NodeId), name, in.Mode, f.creator(&in.InHeader, in.Umask).User.Creator())
 	})
 }
 
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	return f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
-		a, err := f.fs.Symlink(ctx, f.ids.Inode(in.NodeId), name, target, in.Uid, in.Gid)
+		a, err := f.fs.Symlink(ctx, f.ids.Inode(in.NodeId), name, target, f.walker(in).User.Creator())
 		a.Target = target
 		return a, err
 	})
@@ -106,9 +106,9 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 	}
 	return f.entry(&in.InHeader, name, out, func(ctx context.Context) (node.Attr, error) {
 		if kind != syscall.S_IFREG {
-			return f.fs.Mknod(ctx, f.ids.Inode(in.NodeId), name, in.Mode, in.Uid, in.Gid)
+			return f.fs.Mknod(ctx, f.ids.Inode(in.NodeId), name, in.Mode, f.creator(&in.InHeader, in.Umask).User.Creator())
 		}
-		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.Inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
+		h, err := f.creator(&in.InHeader, in.Umask).Create(ctx, f.ids.Inode(in.NodeId), name, syscall.O_EXCL, in.Mode)
 		if err != nil {
 			return node.Attr{}, err
 		}

@@ -55,6 +55,13 @@ func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
 	return paths.Walker{FS: f.fs, User: paths.User{UID: in.Uid, GID: in.Gid}}
 }
 
+// creator is like walker, for a request that creates an inode. The kernel leaves the umask to the mount.
+func (f *fileSystem) creator(in *fuse.InHeader, umask uint32) paths.Walker {
+	w := f.walker(in)
+	w.User.Umask = umask
+	return w
+}
+
 // walkerWithGroups is like walker, but adds the supplementary groups. It is for the few cases in which the
 // mount checks permissions instead of the kernel.
 func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
@@ -187,7 +194,7 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 		}
 	}
 	for {
-		h, err := f.walker(&in.InHeader).Create(ctx, f.ids.Inode(in.NodeId), name, int(in.Flags), in.Mode)
+		h, err := f.creator(&in.InHeader, in.Umask).Create(ctx, f.ids.Inode(in.NodeId), name, int(in.Flags), in.Mode)
 		if err != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
 			return h, err
 		}

@@ -82,7 +82,7 @@ func (o *opener) crashBeforeReply() {
 
 // replace has another node give a name to a new file.
 func (o *opener) replace(name string) {
-	h, err := o.other.CreateFile(o.t.Context(), files.RootInode, "new", 0o644, 0, 0)
+	h, err := o.other.CreateFile(o.t.Context(), files.RootInode, "new", 0o644, node.Creator{})
 	must(o.t, err)
 	must(o.t, h.Close(o.t.Context()))
 	o.rename("new", name)

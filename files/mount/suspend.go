@@ -204,6 +204,9 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	if c.Takeovers() == 0 {
 		return nil, nil
 	}
+	if lacksACLs(c) {
+		cfg.Lacks = files.ACLs
+	}
 	cfg.Predecessor = &node.Predecessor{}
 	if _, err := c.Ledger.GetJSON(sessionKey, &cfg.Predecessor.Session); err != nil {
 		return nil, err

@@ -12,18 +12,21 @@ import (
 	"strake/proto/filespb"
 )
 
-// The kernel and tools such as ls ask for capabilities, ACLs and security labels all the time. A
+// The kernel and tools such as ls ask for capabilities and security labels all the time. A
 // file system stores none, so the mount answers by itself. It also knows from an inode's attributes
 // whether the inode has any extended attributes.
 
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
-	if name == files.QuotaXattr {
+	find := f.xattrs
+	switch {
+	case name == files.QuotaXattr:
 		return f.showQuotas(in, dest)
-	}
-	if !strings.HasPrefix(name, files.XattrPrefix) {
+	case isACL(name) && f.enforcesACLs:
+		find = f.acls
+	case !strings.HasPrefix(name, files.XattrPrefix):
 		return 0, fuse.ENOTSUP
 	}
-	list, status := f.xattrs(in)
+	list, status := find(in)
 	if status != fuse.OK {
 		return 0, status
 	}
@@ -40,8 +43,12 @@ func (f *fileSystem) ListXAttr(_ <-chan struct{}, in *fuse.InHeader, dest []byte
 	if status != fuse.OK {
 		return 0, status
 	}
+	acls, status := f.acls(in)
+	if status != fuse.OK {
+		return 0, status
+	}
 	var names []byte
-	for _, x := range list {
+	for _, x := range append(acls, list...) {
 		names = append(append(names, x.Name...), 0)
 	}
 	return fit(dest, names)
@@ -73,10 +80,18 @@ func (c *inodes) lacksXattrs(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in := c.held(number)
-	return !in.hadXattrs && c.rt.Now().Sub(in.describedAt) < max(attrTimeout, c.cacheNames)
+	return !in.hadXattrs && c.isRecent(in)
+}
+
+// isRecent reports whether the kernel could still use the attributes that it was last given. The caller holds mu.
+func (c *inodes) isRecent(in *inode) bool {
+	return c.rt.Now().Sub(in.describedAt) < max(attrTimeout, c.cacheNames)
 }
 
 func (f *fileSystem) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
+	if isACL(name) {
+		return f.setACL(&in.InHeader, name, value, in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0)
+	}
 	return f.setXattr(&in.InHeader, &filespb.SetXattr{
 		Xattr:     &filespb.Xattr{Name: []byte(name), Value: value},
 		MustBeNew: in.Flags&unix.XATTR_CREATE != 0,
@@ -85,6 +100,9 @@ func (f *fileSystem) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name strin
 }
 
 func (f *fileSystem) RemoveXAttr(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	if isACL(name) {
+		return f.setACL(in, name, nil, false)
+	}
 	return f.setXattr(in, &filespb.SetXattr{Xattr: &filespb.Xattr{Name: []byte(name)}, Remove: true})
 }
 

@@ -154,7 +154,7 @@ func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *file
 	}
 	s.putLocks(file, session, set)
 	if in, errno := s.inode(file); errno == 0 {
-		reply.Attr = in.attr()
+		reply.Attr = s.attr(&in)
 	}
 	return 0
 }

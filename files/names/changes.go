@@ -19,7 +19,7 @@ func (s *State) noteChanges() {
 		case strings.HasPrefix(before.Key, inodes):
 			was := inodeOf(before.Key, before.Value)
 			is, _ := s.inode(was.number)
-			was.writer = is.writer // The writer is not visible in any attribute.
+			was.writer, was.project, was.hasQuota = is.writer, is.project, is.hasQuota // Programs see none of these.
 			if was != is {
 				c.Inode = was.number
 				s.Feed.Add(c)

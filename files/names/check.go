@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"strake/files"
+	"strake/files/acl"
 )
 
 // maxProblems bounds what Check returns.
@@ -31,6 +32,8 @@ func (v *View) Check() []string {
 	c.checkNames()
 	c.checkFiles()
 	c.checkXattrs()
+	c.checkACLs()
+	c.checkProjects()
 	c.checkLocks()
 	c.checkBlocksInUse()
 	c.checkAddresses()
@@ -74,6 +77,46 @@ func (c *checker) checkXattrs() {
 	for key, value := range c.tree.From(inodes, "") {
 		in := inodeOf(key, value)
 		c.require(bytes[in.number] == in.xattrBytes, "inode %d has %d bytes of extended attributes, and says %d", in.number, bytes[in.number], in.xattrBytes)
+	}
+}
+
+// checkACLs checks that the ACLs of each inode exist, and that each ACL is valid and in use.
+func (c *checker) checkACLs() {
+	used := map[aclID]bool{}
+	for key, value := range c.tree.From(inodes, "") {
+		in := inodeOf(key, value)
+		used[in.accessACL], used[in.defaultACL] = true, true
+		bytes := uint64(len(c.acl(in.accessACL)) + len(c.acl(in.defaultACL)))
+		c.require(bytes == in.aclBytes, "inode %d has %d bytes of ACLs, and says %d", in.number, bytes, in.aclBytes)
+	}
+	for key, value := range c.tree.From(acls, "") {
+		_, errno := acl.Parse([]byte(value))
+		id := aclIDOf(key)
+		c.require(errno == 0 && used[id] && id <= c.lastACL, "ACL %d is invalid, or belongs to no inode", id)
+	}
+}
+
+// checkProjects checks that each quota has its directory, and that the labels are right unless its walk is unfinished.
+// A file may have the label of a project in which it once had another name.
+func (c *checker) checkProjects() {
+	exists, walked := map[files.Project]bool{}, map[files.Project]bool{}
+	for _, p := range c.projects() {
+		top, _ := c.inode(p.top)
+		c.require(top.hasQuota && top.project == p.id, "the quota of directory %d is inconsistent", p.top)
+		exists[p.id], walked[p.id] = true, !c.hasRows(unlabelledPrefix(p.id))
+	}
+	for key := range c.tree.From(unlabelled, "") {
+		id, dir := unlabelledOf(key)
+		c.require(exists[id], "directory %d waits for a quota that does not exist", dir)
+	}
+	if len(exists) == 0 {
+		return
+	}
+	for e := range c.entriesFrom(entries, "") {
+		dir, in, _ := c.child(e.dir, e.name)
+		isMissing := walked[dir.project] && in.project == 0
+		isOther := in.is(syscall.S_IFDIR) && in.project != dir.project && (walked[dir.project] || walked[in.project] && !in.hasQuota)
+		c.require(!isMissing && !isOther, "inode %d is not counted for the quota of its directory", e.inode)
 	}
 }
 

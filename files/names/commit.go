@@ -45,7 +45,7 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 	if r.Release {
 		s.unlock(session, in.number)
 	}
-	reply.Attr = in.attr()
+	reply.Attr = s.attr(&in)
 	errno = s.enforceLimits(&before, &in)
 	if errno == 0 {
 		s.Books.Committed(session, in.number)

@@ -85,11 +85,13 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 		mtime:   s.now,
 		ctime:   s.now,
 		atime:   s.now,
+		project: s.projectBelow(&dir),
 	}
 	if dir.mode&syscall.S_ISGID != 0 {
 		in.gid = dir.gid
 	}
-	if !s.Books.HasRoom(in.owners(), uint64(len(r.Target)), 1) || in.is(syscall.S_IFREG) && !s.mayLock(&in) {
+	s.inheritACLs(&in, &dir, r.Umask)
+	if !s.Books.HasRoom(in.owners(), uint64(len(r.Target))+in.aclBytes, 1) || in.is(syscall.S_IFREG) && !s.mayLock(&in) {
 		return syscall.EDQUOT
 	}
 	if errno := s.initialize(session, &in, &dir, r.Target); errno != 0 {
@@ -97,7 +99,7 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 	}
 	s.putInode(&in)
 	s.link(dir.number, name, &in)
-	reply.Attr = in.attr()
+	reply.Attr = s.attr(&in)
 	reply.HasExtents = in.is(syscall.S_IFREG)
 	return 0
 }
@@ -139,6 +141,7 @@ func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
 	name := string(r.GetName())
 	dir, old, errno := s.child(files.Inode(r.GetDir()), name)
 	in, removed := s.inode(files.Inode(r.GetInode()))
+	project := s.projectBelow(&dir)
 	switch {
 	case errno != 0:
 		return errno
@@ -148,11 +151,15 @@ func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
 		return syscall.EEXIST
 	case s.Cache || in.is(syscall.S_IFDIR):
 		return syscall.EPERM
+	case !s.mayLink(&in, project):
+		return syscall.EXDEV
 	case in.extraLinks+1 >= files.MaxLinks:
 		return syscall.EMLINK
 	case s.full() || s.NoRoom || s.overSize():
 		return syscall.ENOSPC
-	case !s.Books.HasRoom(in.owners(), 0, 1):
+	}
+	s.label(&in, project)
+	if !s.Books.HasRoom(in.owners(), 0, 1) {
 		return syscall.EDQUOT
 	}
 	s.names++
@@ -222,6 +229,9 @@ func (s *State) deleteInode(in *inode) {
 	s.drop(in, 0, maxFileBlocks)
 	s.delete(inodeKey(in.number))
 	s.deleteXattrs(in)
+	if in.hasQuota {
+		s.deleteProject(in.project)
+	}
 	if in.writer != 0 {
 		s.delete(lockKey(in.writer, in.number))
 		s.relocked = append(s.relocked, in.number)
@@ -237,8 +247,8 @@ func (s *State) deleteInode(in *inode) {
 func (s *State) rename(session files.Session, r *filespb.Rename, reply *filespb.Reply) syscall.Errno {
 	dir, name := files.Inode(r.GetDir()), string(r.GetName())
 	toDir, toName := files.Inode(r.GetToDir()), string(r.GetToName())
-	_, in, errno := s.child(dir, name)
-	_, replaced, toErrno := s.child(toDir, toName)
+	from, in, errno := s.child(dir, name)
+	to, replaced, toErrno := s.child(toDir, toName)
 	switch {
 	case errno != 0:
 		return errno
@@ -256,6 +266,9 @@ func (s *State) rename(session files.Session, r *filespb.Rename, reply *filespb.
 			return syscall.EINVAL
 		}
 		in.parent = toDir
+	}
+	if errno := s.move(&in, &from, &to); errno != 0 {
+		return errno
 	}
 	if replaced.number != 0 {
 		if errno := s.removable(&replaced, in.is(syscall.S_IFDIR)); errno != 0 {
@@ -276,35 +289,4 @@ func (s *State) rename(session files.Session, r *filespb.Rename, reply *filespb.
 		s.touch(dir)
 	}
 	return 0
-}
-
-func (s *State) setAttr(r *filespb.SetAttr, reply *filespb.Reply) syscall.Errno {
-	in, errno := s.inode(files.Inode(r.GetInode()))
-	if errno != 0 {
-		return errno
-	}
-	in.set(r)
-	in.ctime = s.now
-	s.putInode(&in)
-	reply.Attr = in.attr()
-	return 0
-}
-
-// set applies the attributes that are present in a request.
-func (in *inode) set(r *filespb.SetAttr) {
-	if r.Mode != nil {
-		in.mode = in.kind() | *r.Mode&permissionBits
-	}
-	if r.Uid != nil {
-		in.uid = *r.Uid
-	}
-	if r.Gid != nil {
-		in.gid = *r.Gid
-	}
-	if r.Atime != nil {
-		in.atime = *r.Atime
-	}
-	if r.Mtime != nil {
-		in.mtime = *r.Mtime
-	}
 }

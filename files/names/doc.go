@@ -9,13 +9,17 @@
 // byte. Any other is the byte 247+n and n bytes, big-endian, so keys sort by their numbers. Numbers that
 // a value lacks are 0. Addresses and counts are in blocks.
 //
-//	H                      the clock, the last inode, the last volume, the blocks of all files, the names, [format]
+//	H                      the clock, the last inode, the last volume, the blocks of all files, the names, [format], {the last ACL}
 //	i inode                mode, uid, gid, size, blocks, extents, version, parent, writer, stage, mtime, mtime^ctime, mtime^atime,
 //	                       [its names less one, the bytes of its extended attributes],
-//	                       ctime^(the time of its close), only while a cache hides a closed file
+//	                       ctime^(the time of its close), only while a cache hides a closed file,
+//	                       {project, the bytes of its ACLs, access ACL, default ACL, 1 if it is its project's top}
 //	e dir NAME             inode, mode>>12
 //	l inode                TARGET
 //	t inode NAME           [VALUE: an extended attribute]
+//	c number               {ACL: see package acl}
+//	p project              {top directory, limit of bytes, limit of names: the quota of a directory}
+//	q project dir          {NAME: the inodes after that name have yet to be labelled}
 //	x inode end            count, volume, address, born: an extent, by the block after it
 //	o version inode        dir, NAME: the files of a cache, oldest first
 //	s session              OWNER
@@ -31,7 +35,8 @@
 //	h snapshot volume address  count, born, dead: garbage that this snapshot needs
 //	d volume address       count: to be discarded
 //
-// What is in brackets belongs to format version 2, and so do inodes of pipes and sockets. Release 0.3.0 ignores the rows n, a
+// What is in brackets belongs to format version 2, and so do inodes of pipes and sockets. What is in braces belongs to version 3.
+// Release 0.3.0 ignores the rows n, a
 // and b, which mean nothing in a snapshot. Releases 0.4.0 and 0.5.0 ignore the value of n, and remove all three
 // if their session has ended. Releases before 0.5.0 ignore the time of a close.
 //

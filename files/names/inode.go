@@ -32,6 +32,12 @@ type inode struct {
 	extraLinks     uint32 // the number of its names, minus one
 	xattrBytes     uint64 // the names and values of its extended attributes
 
+	accessACL, defaultACL aclID
+	aclBytes              uint64        // the sizes of both, which count for the quotas even if other inodes share the rows
+	project               files.Project // its label
+	// hasQuota says that it is the top directory of its project. The project does not count that directory itself.
+	hasQuota bool
+
 	mtime, ctime, atime int64 // in Unix nanoseconds
 	// closedAt is the name server's time at which the file became hiddenClosed. It means nothing in
 	// other stages. A row leaves it out if it equals ctime, as it always did before release 0.5.0.
@@ -48,13 +54,21 @@ func (in *inode) encode() string {
 	value := pack("", uint64(in.mode), uint64(in.uid), uint64(in.gid), in.size, in.blocks, in.extents,
 		uint64(in.version), uint64(in.parent), uint64(in.writer), uint64(in.stage),
 		uint64(in.mtime), uint64(in.mtime^in.ctime), uint64(in.mtime^in.atime))
-	if in.stage == hiddenClosed && in.closedAt != in.ctime {
-		return pack(value, uint64(in.extraLinks), in.xattrBytes, uint64(in.ctime^in.closedAt))
+	var closedAt, hasQuota uint64
+	if in.stage == hiddenClosed {
+		closedAt = uint64(in.ctime ^ in.closedAt)
 	}
-	if in.extraLinks > 0 || in.xattrBytes > 0 {
-		return pack(value, uint64(in.extraLinks), in.xattrBytes)
+	if in.hasQuota {
+		hasQuota = 1
 	}
-	return value
+	optional := []uint64{uint64(in.extraLinks), in.xattrBytes, closedAt, uint64(in.project), in.aclBytes, uint64(in.accessACL), uint64(in.defaultACL), hasQuota}
+	for len(optional) > 0 && optional[len(optional)-1] == 0 {
+		optional = optional[:len(optional)-1]
+	}
+	if len(optional) == 0 {
+		return value
+	}
+	return pack(value, optional...)
 }
 
 func inodeOf(key, value string) inode {
@@ -78,11 +92,15 @@ func inodeOf(key, value string) inode {
 	in.extraLinks = uint32(v.number())
 	in.xattrBytes = v.number()
 	in.closedAt = in.ctime ^ int64(v.number())
+	in.project = files.Project(v.number())
+	in.aclBytes = v.number()
+	in.accessACL, in.defaultACL = aclID(v.number()), aclID(v.number())
+	in.hasQuota = v.number() != 0
 	return in
 }
 
-func (in *inode) attr() *filespb.Attr {
-	return &filespb.Attr{
+func (v *View) attr(in *inode) *filespb.Attr {
+	a := &filespb.Attr{
 		Inode:   uint64(in.number),
 		Mode:    in.mode,
 		Uid:     in.uid,
@@ -96,7 +114,10 @@ func (in *inode) attr() *filespb.Attr {
 
 		ExtraLinks: in.extraLinks,
 		HasXattrs:  in.xattrBytes > 0,
+		Project:    uint32(in.project),
 	}
+	v.addACLs(in, a)
+	return a
 }
 
 // hidden returns the error for opening a file that is not complete, or 0.

@@ -11,8 +11,11 @@ import (
 // This file derives from the rows the information that package namelease needs. A cache leases only
 // directories, because it can evict any file in any transaction.
 
-// longestLeasedTarget keeps a page of symbolic links small.
-const longestLeasedTarget = 256
+// These keep a leased page small. An inode beyond them needs a call of its own.
+const (
+	longestLeasedTarget = 256
+	largestLeasedACLs   = 1024 // bytes
+)
 
 // ChangeOf returns the leasable objects that a request may change. It returns none for the common kinds of
 // refused request, so that those requests do not wait for any lease.
@@ -40,7 +43,7 @@ func (v *View) ChangeOf(r *filespb.Request) (c namelease.Change) {
 		}
 	case *filespb.Request_SetAttr:
 		in, _ := v.inode(files.Inode(op.SetAttr.GetInode()))
-		if a := op.SetAttr; in.is(syscall.S_IFDIR) && a.Mode == nil && a.Uid == nil && a.Gid == nil {
+		if a := op.SetAttr; in.is(syscall.S_IFDIR) && !a.ChangesRights() {
 			v.addChange(&c, in.number)
 		} else {
 			v.addChange(&c, 0, in)
@@ -72,7 +75,7 @@ func (v *View) Directory(number files.Inode) *filespb.Attr {
 	if errno != 0 {
 		return nil
 	}
-	return dir.attr()
+	return v.attr(&dir)
 }
 
 // AddListing completes this view's reply to a List or a Lookup with a listing that can be leased. It reports false if there
@@ -110,7 +113,7 @@ func (v *View) hasMoreEntries(dir files.Inode, most int) bool {
 func (v *View) describeEntry(session files.Session, e *filespb.Entry, reply *filespb.Reply) {
 	in, errno := v.inode(files.Inode(e.Inode))
 	isWritten := in.writer != 0 && in.writer != session
-	if errno != 0 || isWritten || in.is(syscall.S_IFLNK) && in.size > longestLeasedTarget {
+	if errno != 0 || isWritten || in.aclBytes > largestLeasedACLs || in.is(syscall.S_IFLNK) && in.size > longestLeasedTarget {
 		return
 	}
 	found := filespb.Reply{Positions: reply.Positions}

@@ -1,11 +1,9 @@
 package names
 
 import (
-	"strings"
 	"syscall"
 
 	"strake/files"
-	"strake/files/kv"
 	"strake/files/quota"
 	"strake/proto/filespb"
 )
@@ -16,52 +14,27 @@ type share struct {
 	bytes, names int64
 }
 
-func (in *inode) owners() quota.Owners { return quota.OwnersOf(in.uid, in.gid) }
-
-func shareOf(row kv.Entry) share {
-	if row.Deleted || !strings.HasPrefix(row.Key, inodes) {
-		return share{}
+func (in *inode) owners() quota.Owners {
+	if in.hasQuota {
+		return quota.Owners{UID: in.uid, GID: in.gid}
 	}
-	in := inodeOf(row.Key, row.Value)
-	if in.number == files.RootInode { // It has no name.
+	return quota.Owners{UID: in.uid, GID: in.gid, Project: in.project}
+}
+
+// share is zero for an inode that does not exist, and for the top directory, which has no name.
+func (in *inode) share() share {
+	if in.number == 0 || in.number == files.RootInode {
 		return share{}
 	}
 	return share{in.owners(), int64(in.chargedBytes()), int64(in.extraLinks) + 1}
 }
 
-// chargedBytes returns the space of an inode's blocks, its extended attributes and its target.
+// chargedBytes returns the space of an inode's blocks, its extended attributes, its ACLs and its target.
 func (in *inode) chargedBytes() uint64 {
 	if in.is(syscall.S_IFLNK) {
 		return in.size + in.xattrBytes
 	}
-	return in.blocks*files.BlockSize + in.xattrBytes
-}
-
-// countFiles returns the quota counters of a state that was loaded.
-func (v *View) countFiles() *quota.Books {
-	books := quota.NewBooks()
-	var run share // Files that were created one after another mostly have the same owners.
-	for key, value := range v.tree.From(inodes, "") {
-		next := shareOf(kv.Entry{Key: key, Value: value})
-		if next.owners != run.owners {
-			books.Charge(run.owners, run.bytes, run.names)
-			run = share{owners: next.owners}
-		}
-		run.bytes += next.bytes
-		run.names += next.names
-	}
-	books.Charge(run.owners, run.bytes, run.names)
-	return books
-}
-
-// store changes a row, and updates the quota counters. It returns the entry that undoes the change.
-func (s *State) store(e kv.Entry) (undo kv.Entry) {
-	undo = s.tree.Apply(e)
-	if before, after := shareOf(undo), shareOf(e); before != after {
-		s.Books.Charge(before.owners, -before.bytes, -before.names)
-		s.Books.Charge(after.owners, after.bytes, after.names)
-	}
-	return undo
+	return in.blocks*files.BlockSize + in.xattrBytes + in.aclBytes
 }
 
 // overSize reports whether the files take more than the file system's size. A cache evicts files instead.
@@ -79,11 +52,12 @@ func (s *State) ReportGrowth(session files.Session, r *filespb.ReportGrowth) {
 	open := map[files.Inode]quota.Uncommitted{}
 	for _, g := range r.Files[:min(len(r.Files), files.MaxOpen)] {
 		blocks := min(g.Blocks, maxFileBlocks)
-		owners, added := quota.OwnersOf(g.Uid, g.Gid), int64(min(g.Added, blocks))
+		owners, added := quota.Owners{UID: g.Uid, GID: g.Gid, Project: files.Project(g.Project)}, int64(min(g.Added, blocks))
 		switch in, errno := s.inode(files.Inode(g.Inode)); {
 		case errno != 0:
 			open[files.Inode(g.Inode)] = quota.Uncommitted{Owners: owners, Added: added, Removed: true, Committed: int64(blocks) - added}
 		case in.version <= files.Clock(g.Version): // Otherwise a commit has overtaken the report.
+			owners.Project = in.project // The node may have opened the file before it was labelled.
 			open[in.number] = quota.Uncommitted{Owners: owners, Added: added}
 		}
 	}

@@ -15,6 +15,8 @@ const (
 	// maxChangedExtents is the most extents that an Open returns as changes. Beyond that, it is cheaper for
 	// the node to load the whole list.
 	maxChangedExtents = 256
+	// pageACLBytes ends a page of entries with large ACLs early, so that it fits into a reply.
+	pageACLBytes = 1 << 20
 )
 
 // Reads reports whether a request is read-only, and so is served by Read.
@@ -85,7 +87,7 @@ func (v *View) getAttr(number files.Inode, reply *filespb.Reply) syscall.Errno {
 // addAttributes also adds the target of a symbolic link, so that the node can follow a link that is removed
 // a moment later.
 func (v *View) addAttributes(in *inode, reply *filespb.Reply) {
-	reply.Attr = in.attr()
+	reply.Attr = v.attr(in)
 	if in.is(syscall.S_IFLNK) {
 		target, _ := v.tree.Get(targetKey(in.number))
 		reply.Target = []byte(target)
@@ -102,8 +104,9 @@ func (v *View) list(session files.Session, r *filespb.List, now int64, reply *fi
 		reply.Entries = append(reply.Entries, &filespb.Entry{Name: []byte(".."), Inode: uint64(dir.parent), Mode: syscall.S_IFDIR})
 	}
 	first := after(entryKey(dir.number, string(r.After)))
+	var aclBytes uint64
 	for e := range v.entriesFrom(entryPrefix(dir.number), first) {
-		if len(reply.Entries) == files.PageEntries {
+		if len(reply.Entries) == files.PageEntries || aclBytes > pageACLBytes {
 			reply.More = true
 			break
 		}
@@ -114,7 +117,8 @@ func (v *View) list(session files.Session, r *filespb.List, now int64, reply *fi
 				continue
 			}
 			if r.Attributes {
-				listed.Attr = in.attr()
+				listed.Attr = v.attr(&in)
+				aclBytes += in.aclBytes
 			}
 		}
 		reply.Entries = append(reply.Entries, listed)
@@ -137,7 +141,7 @@ func (v *View) openForReading(session files.Session, r *filespb.Open, reply *fil
 // addContent answers an Open. A log that several nodes write has many extents, of which each commit changes few, so a
 // node that has a version gets only what is newer. A version from before its session may be one that a restore has undone.
 func (v *View) addContent(session files.Session, in *inode, since files.Clock, reply *filespb.Reply) {
-	reply.Attr = in.attr()
+	reply.Attr = v.attr(in)
 	if since > files.Clock(session) && v.addChangedExtents(in.number, since, reply) {
 		return
 	}
@@ -206,7 +210,7 @@ func (v *View) Files() iter.Seq2[string, *filespb.Attr] {
 				// Entering a directory only from its parent ends the walk even if the rows form a cycle.
 				if in.is(syscall.S_IFDIR) && in.parent == dir.number && in.number != files.RootInode {
 					queue = append(queue, directoryAt{in.number, path})
-				} else if in.is(syscall.S_IFREG) && !yield(path, in.attr()) {
+				} else if in.is(syscall.S_IFREG) && !yield(path, v.attr(&in)) {
 					return
 				}
 			}

@@ -38,7 +38,7 @@ func (v *View) stateOf(file files.Inode) string {
 
 // state returns lapse.File.State. A rename sets the change time.
 func (in inode) state() string {
-	in.writer = 0
+	in.writer, in.project = 0, 0
 	return in.encode()
 }
 

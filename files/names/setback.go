@@ -26,6 +26,7 @@ func SetBack(present, snapshot *View, now int64) *View {
 		}
 		s.retirePurged(present)
 		s.lastInode, s.lastVolume, s.format = present.lastInode, present.lastVolume, present.format
+		s.lastACL = present.lastACL
 		s.put(headerRow, s.header.encode())
 	})
 	_, after := s.Take()

@@ -26,11 +26,16 @@ type State struct {
 	CacheLimit uint64
 	// NoRoom says that the cell or the quota has no room for the index to grow. New names and attributes are then refused.
 	NoRoom bool
+	// QuotasSuspended says that the file system is being restored, or is a standby's replica.
+	QuotasSuspended bool
+	// Lacking, if not nil, returns a session that may not honor some features, or 0.
+	Lacking func(files.Features) files.Session
 	// Books holds the quota counters, which are updated with the rows. The name server supplies the limits.
 	Books *quota.Books
 	// Feed has the last changes, including those that are not durable yet.
 	Feed *changefeed.Feed
 
+	acls     sharedACLs
 	relocked []files.Inode // the files whose locks have changed since TakeRelocked
 	// lapsed is not undone with a transaction, so it changes only when the transaction can no longer fail.
 	lapsed lapse.Table
@@ -44,10 +49,12 @@ type State struct {
 
 // NewState returns a State that continues from a View.
 func NewState(v *View) *State {
-	return &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}, Books: v.countFiles(), Feed: changefeed.New(v.clock)}
+	s := &State{View: v.clone(), Cleaning: map[files.VolumeNumber]bool{}, Books: quota.NewBooks(), Feed: changefeed.New(v.clock), acls: v.loadACLs()}
+	s.countRows()
+	return s
 }
 
-func (v *View) clone() View { return View{v.Settings, v.header, v.tree.Copy()} }
+func (v *View) clone() View { return View{v.Settings, v.header, v.tree.Copy(), v.features} }
 
 // Pending returns the size of the entries that Take would return.
 func (s *State) Pending() int { return len(s.log) }
@@ -69,24 +76,6 @@ func (s *State) TakeRelocked() []files.Inode {
 	return list
 }
 
-// useFormat raises the format version of the rows, and reports false if that is not allowed.
-func (s *State) useFormat(version uint32) bool {
-	if version > max(s.format, s.AllowedFormat) {
-		return false
-	}
-	s.format = max(s.format, version)
-	return true
-}
-
-// FormatFor returns the format version that a request needs.
-func FormatFor(r *filespb.Request) uint32 {
-	kind := r.GetCreate().GetMode() & syscall.S_IFMT
-	if r.GetLink() != nil || r.GetSetXattr() != nil || kind == syscall.S_IFIFO || kind == syscall.S_IFSOCK {
-		return files.LinksFormat
-	}
-	return files.FirstFormat
-}
-
 func (s *State) put(key, value string) { s.apply(kv.Entry{Key: key, Value: value}) }
 func (s *State) delete(key string)     { s.apply(kv.Entry{Key: key, Deleted: true}) }
 func (s *State) putInode(in *inode)    { s.put(inodeKey(in.number), in.encode()) }
@@ -101,7 +90,7 @@ func (s *State) apply(e kv.Entry) {
 // so does its clock.
 func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 	before, logged := s.header, len(s.log)
-	s.undo = s.undo[:0]
+	s.undo, s.acls.released = s.undo[:0], s.acls.released[:0]
 	s.clock++
 	errno := change()
 	if errno != 0 {
@@ -110,6 +99,7 @@ func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 		}
 		s.log = s.log[:logged]
 	} else {
+		s.deleteUnusedACLs()
 		s.invalidateLapsedOnChange()
 		s.noteChanges()
 	}
@@ -132,7 +122,7 @@ func Numbered(r *filespb.Request) bool {
 	switch r.Op.(type) {
 	case *filespb.Request_Create, *filespb.Request_Remove, *filespb.Request_Rename, *filespb.Request_SetAttr,
 		*filespb.Request_Commit, *filespb.Request_Grant, *filespb.Request_Evict,
-		*filespb.Request_SetLocks, *filespb.Request_Link, *filespb.Request_SetXattr:
+		*filespb.Request_SetLocks, *filespb.Request_Link, *filespb.Request_SetXattr, *filespb.Request_SetDirectoryQuota:
 		return true
 	}
 	return false
@@ -192,14 +182,14 @@ func (s *State) execute(r *filespb.Request) *filespb.Reply {
 		return &filespb.Reply{Errno: uint32(syscall.ENOSPC), OverQuota: true}
 	}
 	if errno != 0 {
-		return &filespb.Reply{Errno: uint32(errno), Holder: reply.Holder}
+		return &filespb.Reply{Errno: uint32(errno), Holder: reply.Holder, DirectoryQuotas: reply.DirectoryQuotas}
 	}
 	return reply
 }
 
 func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno {
-	if !s.useFormat(FormatFor(r)) {
-		return syscall.EOPNOTSUPP
+	if errno := s.admit(r, reply); errno != 0 {
+		return errno
 	}
 	session := files.Session(r.Session)
 	switch op := r.Op.(type) {
@@ -232,6 +222,8 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 		return s.rename(session, op.Rename, reply)
 	case *filespb.Request_SetAttr:
 		return s.setAttr(op.SetAttr, reply)
+	case *filespb.Request_SetDirectoryQuota:
+		return s.setDirectoryQuota(op.SetDirectoryQuota, reply)
 	case *filespb.Request_Commit:
 		return s.commit(session, op.Commit, reply)
 	case *filespb.Request_Grant:

@@ -41,7 +41,7 @@ func (d *driver) some(prefix string) uint64 {
 
 func (d *driver) request(node int) *filespb.Request {
 	r, name := &filespb.Request{Session: d.sessions[node]}, func() []byte { return []byte{byte('a' + d.r.IntN(4))} }
-	switch grant := d.grants[node]; d.r.IntN(16) {
+	switch grant := d.grants[node]; d.r.IntN(18) {
 	case 0, 1:
 		r.Op = &filespb.Request_Create{Create: &filespb.Create{Dir: d.some(inodes), Name: name(), Target: name(),
 			Mode: []uint32{syscall.S_IFREG, syscall.S_IFREG, syscall.S_IFREG, syscall.S_IFDIR, syscall.S_IFLNK, syscall.S_IFIFO}[d.r.IntN(6)]}}
@@ -50,6 +50,16 @@ func (d *driver) request(node int) *filespb.Request {
 	case 8:
 		xattr := &filespb.Xattr{Name: append([]byte(files.XattrPrefix), name()...), Value: make([]byte, d.r.IntN(9))}
 		r.Op = &filespb.Request_SetXattr{SetXattr: &filespb.SetXattr{Inode: d.some(inodes), Xattr: xattr, Remove: d.r.IntN(3) == 0}}
+	case 10:
+		set, list := &filespb.SetAttr{Inode: d.some(inodes)}, [][]byte{{}, sharedWith(1), sharedWith(2), name()}
+		if d.r.IntN(2) == 0 {
+			set.AccessAcl = list[d.r.IntN(len(list))]
+		} else {
+			set.DefaultAcl = list[d.r.IntN(len(list))]
+		}
+		r.Op = &filespb.Request_SetAttr{SetAttr: set}
+	case 11:
+		r.Op = &filespb.Request_SetDirectoryQuota{SetDirectoryQuota: &filespb.SetDirectoryQuota{Inode: d.some(inodes), Remove: d.r.IntN(2) == 0}}
 	case 9:
 		set := &filespb.SetLocks{Inode: d.some(inodes), Claim: d.r.IntN(4) == 0}
 		if d.r.IntN(3) > 0 {
@@ -96,6 +106,7 @@ func (d *driver) step(t testing.TB) bool {
 		d.grants[node] = reply.Ranges[0]
 	}
 	if d.r.IntN(30) == 0 {
+		d.LabelSome(2)
 		h := &Holders{Clock: d.clock - min(d.clock, 9), Snapshots: []Snapshot{{ID: uint64(d.clock / 500), Clock: d.clock / 500 * 500}}}
 		d.SortGarbage(h, "")
 		d.SortHeld(h, "")
@@ -168,14 +179,6 @@ func linkedFile(v *View) string {
 }
 
 func TestRowsOfVersion2AreUnderstood(t *testing.T) {
-	if *rewrite {
-		d := newDriver(&kv.Tree{}, false)
-		for linkedFile(&d.View) == "" || !d.hasRows(locksByFile) {
-			d.step(t)
-		}
-		_, view := d.Take()
-		os.WriteFile("testdata/version2", fmt.Appendf(nil, "%x", encoded(view.tree)), 0o644)
-	}
 	tree := &kv.Tree{}
 	tree.Load(sample(2))
 	view := NewView(tree, Settings{})
@@ -198,7 +201,7 @@ func TestAnIndexKeepsItsFormatUnlessTheNextIsAllowed(t *testing.T) {
 		d.step(t)
 	}
 	for key, value := range d.tree.From(inodes, "") {
-		if in := inodeOf(key, value); in.extraLinks > 0 || in.xattrBytes > 0 || in.is(syscall.S_IFIFO) || d.Format() != files.FirstFormat {
+		if in := inodeOf(key, value); in.extraLinks > 0 || in.xattrBytes > 0 || in.is(syscall.S_IFIFO) || d.Features() != 0 || d.Format() != files.FirstFormat {
 			t.Fatalf("an index of format %d has %+v", d.Format(), in)
 		}
 	}
@@ -207,6 +210,7 @@ func TestAnIndexKeepsItsFormatUnlessTheNextIsAllowed(t *testing.T) {
 func FuzzRows(f *testing.F) {
 	f.Add(sample(1), true)
 	f.Add(sample(2), false)
+	f.Add(sample(3), false)
 	f.Fuzz(func(t *testing.T, rows string, cache bool) {
 		tree := &kv.Tree{}
 		tree.Load(rows)
@@ -215,7 +219,9 @@ func FuzzRows(f *testing.F) {
 		d.Check()
 		for range d.Files() {
 		}
+		d.DirectoryQuotas()
 		for range 50 {
+			d.LabelSome(2)
 			d.Change(d.request(0), 1)
 			d.sessions[0] = d.Change(&filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{}}}, 1).Session
 		}

@@ -14,6 +14,10 @@ const (
 	xattrs  = "t"
 	extents = "x"
 	ages    = "o"
+	acls    = "c"
+
+	projects   = "p"
+	unlabelled = "q"
 
 	sessions   = "s"
 	replies    = "r"
@@ -39,11 +43,15 @@ type header struct {
 	used       uint64 // the blocks of all files
 	names      uint64 // the entries of all directories
 	format     uint32 // the version that the rows need
+	lastACL    aclID
 }
 
 func (h header) encode() string {
 	value := pack("", uint64(h.clock), uint64(h.lastInode), uint64(h.lastVolume), h.used, h.names)
-	if h.format > files.FirstFormat {
+	switch {
+	case h.lastACL != 0:
+		return pack(value, uint64(h.format), uint64(h.lastACL))
+	case h.format > files.FirstFormat:
 		return pack(value, uint64(h.format))
 	}
 	return value
@@ -53,6 +61,7 @@ func headerOf(value string) header {
 	d := decoder{value}
 	h := header{clock: d.clock(), lastInode: d.inode(), lastVolume: d.volume(), used: d.number(), names: d.number()}
 	h.format = max(uint32(d.number()), files.FirstFormat)
+	h.lastACL = aclID(d.number())
 	return h
 }
 

@@ -25,7 +25,8 @@ type Settings struct {
 type View struct {
 	Settings
 	header
-	tree *kv.Tree
+	tree     *kv.Tree
+	features files.Features
 }
 
 // NewView returns the state in a tree. An empty tree is an empty file system.
@@ -33,6 +34,7 @@ func NewView(tree *kv.Tree, s Settings) *View {
 	value, _ := tree.Get(headerRow)
 	v := &View{Settings: s, header: headerOf(value), tree: tree}
 	v.lastInode = max(v.lastInode, files.RootInode)
+	v.features = v.findFeatures()
 	return v
 }
 

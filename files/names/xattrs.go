@@ -69,7 +69,7 @@ func (s *State) setXattr(r *filespb.SetXattr, reply *filespb.Reply) syscall.Errn
 	}
 	in.ctime = s.now
 	s.putInode(&in)
-	reply.Attr = in.attr()
+	reply.Attr = s.attr(&in)
 	return 0
 }
 

@@ -23,7 +23,7 @@ type delivery = func() (*filespb.Reply, error)
 func withDirectory(t *testing.T, test func(t *testing.T, cell *filestest.Cell, fs *FS, chmod func(context.Context) error)) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		fs := openNode(t, cell)
-		d, err := fs.Mkdir(t.Context(), files.RootInode, "d", 0o700, 0, 0)
+		d, err := fs.Mkdir(t.Context(), files.RootInode, "d", 0o700, Creator{})
 		must(t, err)
 		hasMode(t, fs, 0o700)
 		test(t, cell, fs, func(ctx context.Context) error {
@@ -124,7 +124,7 @@ func TestALookupThatTheNodesChangeHasOvertakenIsNotKept(t *testing.T) {
 
 func mkdir(t *testing.T, fs *FS, dir files.Inode, name string) files.Inode {
 	t.Helper()
-	a, err := fs.Mkdir(t.Context(), dir, name, 0o755, 0, 0)
+	a, err := fs.Mkdir(t.Context(), dir, name, 0o755, Creator{})
 	must(t, err)
 	return a.Inode
 }
@@ -232,7 +232,7 @@ func changeDirectory(t *testing.T, fs *FS, random *rand.Rand, names []string, wa
 	var err error
 	switch choice := random.IntN(3); {
 	case want[name].Inode == 0:
-		want[name], err = fs.Mkdir(ctx, files.RootInode, name, 0o755, 0, 0)
+		want[name], err = fs.Mkdir(ctx, files.RootInode, name, 0o755, Creator{})
 	case choice == 0:
 		err = fs.Remove(ctx, files.RootInode, name, true)
 		delete(want, name)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"strake/files"
 	"strake/files/coherence"
@@ -48,6 +49,8 @@ type Config struct {
 	MaxOpen int
 	// PageSize is the page size of the kernel that caches the files. 0 means this machine's page size.
 	PageSize int
+	// Lacks has the features that the caller cannot honor. The name server keeps them and the node apart.
+	Lacks files.Features
 	// Predecessor, if not nil, is the process whose live file system the node continues.
 	Predecessor *Predecessor
 	// RecordSession gets each session of the node, so that the next process can end it after a crash.
@@ -81,6 +84,7 @@ type FS struct {
 
 	wake            chan struct{} // asks for an early heartbeat
 	explainedFormat atomic.Bool   // the warning about features that the format lacks has been logged
+	refusedACLAt    time.Time     // when a refused ACL was last logged; guarded by mu
 }
 
 // Open opens a file system or its snapshot. The name of a standby's replica stands for its newest step.
@@ -121,7 +125,8 @@ func newFS(cfg Config, info *filespb.FileSystem) *FS {
 	}
 	fs.conn = connection.New(connection.Config{
 		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, Owner: cfg.Owner, RecordSession: cfg.RecordSession, Without: cfg.Without,
-		Lost: fs.loseSession, MayChange: func(ctx context.Context) error { return fs.open.CheckProgram(ctx) },
+		Features: files.AllFeatures &^ cfg.Lacks,
+		Lost:     fs.loseSession, MayChange: func(ctx context.Context) error { return fs.open.CheckProgram(ctx) },
 		Lapsed:    func() []*filespb.LockedFile { return fs.open.Lapsed() },
 		Reclaimed: func(kept []*filespb.LockedFile) { fs.open.Reclaimed(kept) },
 	}, &fs.mu, info)

@@ -36,7 +36,7 @@ func countCalls(cell *filestest.Cell, fs *FS) *atomic.Int64 {
 
 func save(t *testing.T, fs *FS, dir files.Inode, name, content string) files.Inode {
 	t.Helper()
-	h, err := fs.CreateFile(t.Context(), dir, name, 0o644, 0, 0)
+	h, err := fs.CreateFile(t.Context(), dir, name, 0o644, Creator{})
 	must(t, err)
 	_, err = h.WriteAt(t.Context(), []byte(content), 0)
 	must(t, err)
@@ -220,7 +220,7 @@ func TestALargeDirectoryIsHeldInPartAndShuffledLookupsFetchNothing(t *testing.T)
 		for first := range files.Slots {
 			writers.Go(func() {
 				for i := first; i < names; i += files.Slots {
-					_, err := writer.Symlink(t.Context(), files.RootInode, fmt.Sprintf("%05d", i), "target", 0, 0)
+					_, err := writer.Symlink(t.Context(), files.RootInode, fmt.Sprintf("%05d", i), "target", Creator{})
 					must(t, err)
 				}
 			})

@@ -52,21 +52,21 @@ func (fs *FS) List(ctx context.Context, dir files.Inode, after string, attribute
 }
 
 // Mkdir creates a directory.
-func (fs *FS) Mkdir(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
-	return fs.create(ctx, connection.CreateRequest(dir, name, syscall.S_IFDIR, mode, uid, gid))
+func (fs *FS) Mkdir(ctx context.Context, dir files.Inode, name string, mode uint32, by Creator) (Attr, error) {
+	return fs.create(ctx, connection.CreateRequest(dir, name, syscall.S_IFDIR, mode, by))
 }
 
-// Symlink creates a symbolic link.
-func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string, uid, gid uint32) (Attr, error) {
-	r := connection.CreateRequest(dir, name, syscall.S_IFLNK, 0o777, uid, gid)
+// Symlink creates a symbolic link, to which no umask applies.
+func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string, by Creator) (Attr, error) {
+	r := connection.CreateRequest(dir, name, syscall.S_IFLNK, 0o777, Creator{UID: by.UID, GID: by.GID})
 	r.GetCreate().Target = []byte(target)
 	return fs.create(ctx, r)
 }
 
 // Mknod creates a pipe or a socket, as the kind in mode says. It fails with EPERM if the file system's
 // format does not support them.
-func (fs *FS) Mknod(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
-	a, err := fs.create(ctx, connection.CreateRequest(dir, name, mode&syscall.S_IFMT, mode, uid, gid))
+func (fs *FS) Mknod(ctx context.Context, dir files.Inode, name string, mode uint32, by Creator) (Attr, error) {
+	a, err := fs.create(ctx, connection.CreateRequest(dir, name, mode&syscall.S_IFMT, mode, by))
 	return a, fs.explainFormat(err, syscall.EPERM)
 }
 

@@ -25,8 +25,8 @@ type Files interface {
 	OpenFound(ctx context.Context, found Attr, write bool) (*Handle, error)
 	OpenTruncated(ctx context.Context, inode files.Inode) (*Handle, error)
 	Reopen(ctx context.Context, inode files.Inode, write bool) (*Handle, error)
-	CreateFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error)
-	CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error)
+	CreateFile(ctx context.Context, dir files.Inode, name string, mode uint32, by Creator) (*Handle, error)
+	CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode uint32, by Creator) (*Handle, error)
 	Adopt(ctx context.Context, o Orphan) (*Handle, error)
 	GetAttr(ctx context.Context, inode files.Inode) (attr Attr, linked bool, err error)
 	SetAttr(ctx context.Context, r *filespb.SetAttr) (Attr, error)
@@ -39,6 +39,7 @@ type Files interface {
 // The types that appear in the methods of an FS and its handles.
 type (
 	Attr       = attrs.Attr
+	Creator    = attrs.Creator
 	Handle     = openfile.Handle
 	Piece      = openfile.Piece
 	Exposure   = openfile.Exposure
@@ -87,6 +88,16 @@ func (fs *FS) LastUsage() Usage {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	return fs.conn.LastUsage()
+}
+
+// DirectoryBalance is [connection.Conn.DirectoryBalance].
+func (fs *FS) DirectoryBalance(ctx context.Context, inode files.Inode) (*filespb.Balance, error) {
+	return fs.conn.DirectoryBalance(ctx, inode)
+}
+
+// LastDirectoryBalance is [connection.Conn.LastDirectoryBalance].
+func (fs *FS) LastDirectoryBalance(id files.Project) *filespb.Balance {
+	return fs.conn.LastDirectoryBalance(id)
 }
 
 // Stage is [blockio.IO.Stage].

@@ -3,6 +3,7 @@ package paths
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"syscall"
@@ -68,9 +69,9 @@ func (w Walker) Open(ctx context.Context, path string, flag int, mode uint32) (h
 // In a cache, a name may belong to a hidden file that another node is writing. Without O_EXCL, Create waits for that.
 func (w Walker) Create(ctx context.Context, dir files.Inode, name string, flag int, mode uint32) (*node.Handle, error) {
 	if flag&os.O_EXCL == 0 {
-		return w.FS.CreateFileWhenFree(ctx, dir, name, mode, w.User.UID, w.User.GID)
+		return w.FS.CreateFileWhenFree(ctx, dir, name, mode, w.User.Creator())
 	}
-	h, err := w.FS.CreateFile(ctx, dir, name, mode, w.User.UID, w.User.GID)
+	h, err := w.FS.CreateFile(ctx, dir, name, mode, w.User.Creator())
 	if err == syscall.EBUSY {
 		return nil, syscall.EEXIST
 	}
@@ -119,7 +120,7 @@ func (w Walker) Mkdir(ctx context.Context, path string, mode uint32) error {
 		if err := w.mayChange(p); err != nil {
 			return err
 		}
-		_, err := w.FS.Mkdir(ctx, p.dir.Inode, p.name, mode, w.User.UID, w.User.GID)
+		_, err := w.FS.Mkdir(ctx, p.dir.Inode, p.name, mode, w.User.Creator())
 		return err
 	})
 }
@@ -134,6 +135,9 @@ func (w Walker) Remove(ctx context.Context, path string) error {
 	})
 }
 
+// ErrCrossesQuota is the error of a rename into or out of a directory with a quota. It matches EXDEV.
+var ErrCrossesQuota = fmt.Errorf("a name cannot move into or out of a directory that has a quota: %w", syscall.EXDEV)
+
 // Rename moves a path, and replaces whatever is at the new path.
 func (w Walker) Rename(ctx context.Context, path, toPath string) error {
 	return w.at(ctx, path, false, func(from place) error {
@@ -141,6 +145,14 @@ func (w Walker) Rename(ctx context.Context, path, toPath string) error {
 		if err = cmp.Or(from.exists(), err, w.mayChange(from), w.mayChange(to)); err != nil {
 			return err
 		}
-		return w.FS.Rename(ctx, from.dir.Inode, from.name, to.dir.Inode, to.name, false)
+		if is(from.attr, syscall.S_IFDIR) && from.dir.Inode != to.dir.Inode { // Its entry ".." changes.
+			if err := w.User.may(from.attr, write); err != nil {
+				return err
+			}
+		}
+		if err = w.FS.Rename(ctx, from.dir.Inode, from.name, to.dir.Inode, to.name, false); err == syscall.EXDEV {
+			return ErrCrossesQuota
+		}
+		return err
 	})
 }

@@ -30,7 +30,12 @@ const (
 type User struct {
 	UID, GID uint32
 	Groups   []uint32
+	// Umask applies to the inodes that the user creates.
+	Umask uint32
 }
+
+// Creator returns the user as the creator of an inode.
+func (u User) Creator() node.Creator { return node.Creator{UID: u.UID, GID: u.GID, Umask: u.Umask} }
 
 // Walker does operations for one user. Its errors are those of package node.
 type Walker struct {
@@ -46,19 +51,10 @@ type Walker struct {
 
 // may checks that the user has some rights to an inode.
 func (u User) may(a node.Attr, want uint32) error {
-	mode := a.Mode
-	switch {
-	case u.UID == 0:
+	if u.UID == 0 || a.Protection().Allows(u.UID, append([]uint32{u.GID}, u.Groups...), want) {
 		return nil
-	case u.UID == a.UID:
-		mode >>= 6
-	case u.GID == a.GID || slices.Contains(u.Groups, a.GID):
-		mode >>= 3
 	}
-	if mode&want != want {
-		return syscall.EACCES
-	}
-	return nil
+	return syscall.EACCES
 }
 
 // place is where a path leads. The inode of attr is 0 if the name does not exist, and name is empty for a

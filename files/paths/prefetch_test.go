@@ -66,7 +66,7 @@ func inRig(t *testing.T, test func(*testing.T, rig)) {
 		defer fs.Close(ctx)
 		r := NewPrefetchReader(log)
 		defer r.Close()
-		writer, err := fs.CreateFile(ctx, files.RootInode, "f", 0o644, 0, 0)
+		writer, err := fs.CreateFile(ctx, files.RootInode, "f", 0o644, node.Creator{})
 		must(t, err)
 		a, _ := writer.Attr()
 		want := fill(t, writer, 1)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"strake/files"
 	"strake/proto/filespb"
 )
 
@@ -13,12 +14,22 @@ type Account struct {
 	ID   uint32
 }
 
-// Owners are the user and the group of a file.
-type Owners [2]Account
+// ProjectAccount returns the account of a directory's quota.
+func ProjectAccount(id files.Project) Account { return Account{filespb.Account_DIRECTORY, uint32(id)} }
 
-// OwnersOf returns the accounts of a user and a group.
-func OwnersOf(uid, gid uint32) Owners {
-	return Owners{{filespb.Account_USER, uid}, {filespb.Account_GROUP, gid}}
+// Owners say to which accounts a file is charged.
+type Owners struct {
+	UID, GID uint32
+	Project  files.Project
+}
+
+// Accounts returns the accounts of the user, of the group, and of the project if there is one.
+func (o Owners) Accounts() []Account {
+	list := []Account{{filespb.Account_USER, o.UID}, {filespb.Account_GROUP, o.GID}, ProjectAccount(o.Project)}
+	if o.Project == 0 {
+		return list[:2]
+	}
+	return list
 }
 
 // AccountOf returns the account in a message.
@@ -27,7 +38,7 @@ func AccountOf(m *filespb.Account) Account { return Account{m.GetKind(), m.GetId
 // Message is the inverse of AccountOf.
 func (a Account) Message() *filespb.Account { return &filespb.Account{Kind: a.Kind, Id: a.ID} }
 
-// KindName returns "default", "user" or "group".
+// KindName returns "default", "user", "group" or "directory".
 func (a Account) KindName() string { return strings.ToLower(a.Kind.String()) }
 
 func (a Account) compare(b Account) int {

@@ -25,9 +25,9 @@ type room struct {
 	renewedAt time.Time
 }
 
-// Has reports whether both owners are known to have room for some blocks.
+// Has reports whether all owners are known to have room for some blocks.
 func (l *Allowance) Has(o Owners, blocks int64, now time.Time) bool {
-	for _, a := range o {
+	for _, a := range o.Accounts() {
 		if r := l.rooms[a]; r == nil || r.blocks < blocks || now.Sub(r.renewedAt) > AllowanceAge {
 			return false
 		}
@@ -35,9 +35,9 @@ func (l *Allowance) Has(o Owners, blocks int64, now time.Time) bool {
 	return true
 }
 
-// Take uses blocks of both owners, even if they have no room.
+// Take uses blocks of all owners, even if they have no room.
 func (l *Allowance) Take(o Owners, blocks int64) {
-	for _, a := range o {
+	for _, a := range o.Accounts() {
 		if r := l.rooms[a]; r != nil {
 			r.blocks -= blocks
 			r.taken += blocks

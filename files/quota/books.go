@@ -10,9 +10,10 @@ import (
 
 // Books holds the usage and the limits of all accounts at the name server.
 type Books struct {
-	quotas  map[Account]*filespb.Quota
-	used    map[Account]usage
-	reports map[files.Session]*report
+	quotas   map[Account]*filespb.Quota // of users and groups
+	projects map[files.Project]limits
+	used     map[Account]usage
+	reports  map[files.Session]*report
 	// nameless has the committed blocks of the removed files in the reports. They count once, however many nodes
 	// have the file open.
 	nameless map[files.Inode]*namelessFile
@@ -49,10 +50,10 @@ type report struct {
 
 // NewBooks returns the Books of an empty file system without quotas.
 func NewBooks() *Books {
-	return &Books{used: map[Account]usage{}, reports: map[files.Session]*report{}, nameless: map[files.Inode]*namelessFile{}}
+	return &Books{projects: map[files.Project]limits{}, used: map[Account]usage{}, reports: map[files.Session]*report{}, nameless: map[files.Inode]*namelessFile{}}
 }
 
-// SetQuotas replaces all quotas.
+// SetQuotas replaces the quotas of all users and groups.
 func (b *Books) SetQuotas(list []*filespb.Quota) {
 	b.quotas = map[Account]*filespb.Quota{}
 	for _, q := range list {
@@ -61,7 +62,7 @@ func (b *Books) SetQuotas(list []*filespb.Quota) {
 }
 
 // HasQuotas reports whether any quota is set.
-func (b *Books) HasQuotas() bool { return len(b.quotas) > 0 }
+func (b *Books) HasQuotas() bool { return len(b.quotas)+len(b.projects) > 0 }
 
 // Charge adds bytes and names in the index to their owners' usage. Negative values subtract.
 func (b *Books) Charge(o Owners, bytes, names int64) { b.add(o, usage{bytes: bytes, names: names}) }
@@ -74,7 +75,7 @@ func (b *Books) AddUsage(list []*filespb.Balance) {
 }
 
 func (b *Books) add(o Owners, more usage) {
-	for _, a := range o {
+	for _, a := range o.Accounts() {
 		u := b.used[a].plus(more)
 		b.used[a] = u
 		if u == (usage{}) {
@@ -166,39 +167,42 @@ func (b *Books) RemovedFiles() map[files.Inode]bool {
 	return removed
 }
 
-// Accounts returns the accounts that have files or a quota, in order.
+// Accounts returns the accounts of the users and groups that have files or a quota, in order.
 func (b *Books) Accounts() []Account {
 	list := slices.AppendSeq(slices.Collect(maps.Keys(b.used)), maps.Keys(b.quotas))
+	list = slices.DeleteFunc(list, func(a Account) bool { return a.Kind == filespb.Account_DIRECTORY })
 	slices.SortFunc(list, Account.compare)
 	return slices.Compact(list)
 }
 
 // Balance describes an account.
 func (b *Books) Balance(a Account) *filespb.Balance {
-	u := b.used[a]
-	bytes, names := b.limits(a)
+	u, l := b.used[a], b.limitsOf(a)
 	return &filespb.Balance{Account: a.Message(), UsedBytes: uint64(u.bytes), RemovedBytes: uint64(u.removed),
-		Names: uint64(u.names), LimitBytes: bytes, LimitNames: names}
+		Names: uint64(u.names), LimitBytes: l.bytes, LimitNames: l.names}
 }
 
-func (b *Books) limits(a Account) (bytes, names uint64) {
-	if a.Kind == filespb.Account_USER && a.ID != 0 {
-		bytes, names = b.limits(Account{})
+func (b *Books) limitsOf(a Account) (l limits) {
+	switch {
+	case a.Kind == filespb.Account_DIRECTORY:
+		return b.projects[files.Project(a.ID)]
+	case a.Kind == filespb.Account_USER && a.ID != 0:
+		l = b.limitsOf(Account{})
 	}
 	q := b.quotas[a]
 	if q != nil && q.Bytes != nil {
-		bytes = *q.Bytes
+		l.bytes = *q.Bytes
 	}
 	if q != nil && q.Names != nil {
-		names = *q.Names
+		l.names = *q.Names
 	}
-	return bytes, names
+	return l
 }
 
-// HasRoom reports whether both owners may have more bytes and names. An owner who is over the limit on bytes has
+// HasRoom reports whether all owners may have more bytes and names. An owner who is over the limit on bytes has
 // room for nothing.
 func (b *Books) HasRoom(o Owners, bytes, names uint64) bool {
-	return Fits(b.Balance(o[0]), bytes, names) && Fits(b.Balance(o[1]), bytes, names)
+	return !slices.ContainsFunc(o.Accounts(), func(a Account) bool { return !Fits(b.Balance(a), bytes, names) })
 }
 
 // Fits is HasRoom for one account.

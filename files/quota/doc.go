@@ -1,8 +1,9 @@
-// Package quota counts the usage of a file system's users and groups, and compares it with their limits. It does no
+// Package quota counts the usage of a file system's users, groups and directories, and compares it with their limits. It does no
 // I/O, keeps no time, and is not safe for concurrent use.
 //
-// The limits are in the cell's metadata. The name server counts the files when it loads the index, so the index stores
-// nothing about quotas. The name server itself refuses the names, link targets and extended attributes that exceed a limit.
+// The limits of users and groups are in the cell's metadata. Those of a directory are in the index, with a label in each
+// inode below it (see package names). The name server counts the files when it loads the index, so no counter is stored.
+// The name server itself refuses the names, link targets, ACLs and extended attributes that exceed a limit.
 //
 // Bytes are refused by the node at the write, and never at the commit. Each node reports by how much
 // its open files have grown, and learns how much room their owners have left. It uses that

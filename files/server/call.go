@@ -22,7 +22,12 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	if err := s.serving(ctx); err != nil {
 		return nil, err
 	}
+	if err := checkFeatures(r, s.durable.Load().Features()); err != nil {
+		return nil, err
+	}
 	switch {
+	case r.GetListDirectoryQuotas() != nil:
+		return s.listDirectoryQuotas(ctx)
 	case r.GetListNodes() != nil:
 		return s.listNodes(ctx, maxPathsListed)
 	case r.GetListLocks() != nil:
@@ -50,6 +55,8 @@ func (s *Server) complete(r *filespb.Request, reply *filespb.Reply) {
 	defer s.mu.Unlock()
 	s.lease(r, reply, directories)
 	s.addSpace(files.Session(r.Session), reply)
+	s.addDirectoryBalance(r, reply)
+	reply.Format = max(files.FirstFormat, s.settings.AllowedFormat)
 	reply.Nameless = append(reply.Nameless, s.namelessIn(r.GetHeartbeat())...)
 }
 
@@ -179,9 +186,14 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := files.Session(r.Session)
-	// A heartbeat keeps its session alive even if it is refused below.
-	if beat, node := r.GetHeartbeat(), s.sessions[id]; beat != nil && node != nil {
-		node.recordHeartbeat(beat)
+	if err := checkFeatures(r, s.state.Features()); err != nil {
+		return nil, err
+	}
+	if node := s.sessions[id]; node != nil { // A heartbeat keeps its session alive even if it is refused below.
+		node.record(r)
+	}
+	if err := s.awaitDeclarations(r); err != nil {
+		return nil, err
 	}
 	if s.state.Pending() > maxPending {
 		return nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
@@ -200,6 +212,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	switch {
 	case reply.Session != 0: // The node has seen nothing older than its session.
 		s.addSession(files.Session(reply.Session), files.Clock(reply.Session))
+		s.sessions[files.Session(reply.Session)].record(r)
 	case r.GetCloseSession() != nil && reply.Errno == 0:
 		delete(s.sessions, id)
 		s.forgetLeases(id)

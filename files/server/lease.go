@@ -106,7 +106,7 @@ func (s *Server) applyReport() {
 		task.Notify(s.wakeLog) // writeLog publishes the settings, and writes checkpoints
 	}
 	s.state.CacheLimit = s.fromCell.CacheLimitBytes
-	s.state.NoRoom = s.fromCell.IndexFull
+	s.state.NoRoom, s.state.QuotasSuspended = s.fromCell.IndexFull, s.fromCell.QuotasSuspended
 	s.state.Unfit = make(map[files.VolumeNumber]bool, len(s.fromCell.UnfitVolumes))
 	for _, number := range s.fromCell.UnfitVolumes {
 		s.state.Unfit[files.VolumeNumber(number)] = true

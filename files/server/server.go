@@ -26,7 +26,7 @@ const (
 	reloadDelay = 30 * time.Second
 )
 
-// Config describes a name server. All fields but the last two are required.
+// Config describes a name server. All fields but the last three are required.
 type Config struct {
 	RT           task.Runtime
 	Log          *slog.Logger
@@ -37,6 +37,8 @@ type Config struct {
 	Secret       []byte
 	// CheckpointBytes is the length of the log below which no checkpoint is due. Default: 512 KiB.
 	CheckpointBytes uint64
+	// LabelBatch is the number of names that the walk of a new quota visits in one transaction. Default: 512.
+	LabelBatch int
 	// Without is a rule that a simulation disables, to show that it detects the resulting errors.
 	Without coherence.Rule
 }
@@ -153,6 +155,7 @@ func (s *Server) start(index files.Volume) error {
 	s.install(j, tree)
 	s.tasks.Go(s.writeLog)
 	s.every(tick, s.expireSessions)
+	s.every(tick, s.labelProjects)
 	s.every(tick, (&sorter{Server: s}).run)
 	s.every(cleanInterval, s.cleanVolumes())
 	s.every(cleanInterval, s.evictDirectories())
@@ -170,6 +173,7 @@ func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	defer s.mu.Unlock()
 	view.Settings, state.Settings = s.settings, s.settings
 	s.journal, s.state = j, state
+	state.Lacking = s.lacking
 	state.Books.SetQuotas(s.quotas.list)
 	s.applyReport()
 	s.rewind = s.fromCell.Rewind

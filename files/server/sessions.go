@@ -27,6 +27,7 @@ type session struct {
 	seen files.Clock
 	open []uint64 // the files that it has open, as in its heartbeat: an inode, its version, the next inode, and so on
 
+	declared declaration
 	readOnly bool // a caller with read-only access has opened it
 	unshared bool // it may write, and does not share its locks
 	// The write leases and delegations that other nodes have requested from this node, by inode, until its
@@ -48,7 +49,13 @@ func (s *Server) addSession(id files.Session, seen files.Clock) {
 	}
 }
 
-func (n *session) recordHeartbeat(beat *filespb.NodeHeartbeat) {
+// record learns from a request that is not a read.
+func (n *session) record(r *filespb.Request) {
+	n.declared.learn(r)
+	beat := r.GetHeartbeat()
+	if beat == nil {
+		return
+	}
 	n.ticks = 0
 	if seen := files.Clock(beat.Seen); seen >= n.seen { // A heartbeat with an older clock was delayed in the network.
 		n.seen, n.open = seen, beat.Open
@@ -114,7 +121,9 @@ func (s *Server) listNodes(ctx context.Context, paths int) (*filespb.Reply, erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range reply.Nodes {
-		node.Silent = s.isUnresponsive(files.Session(node.Session))
+		if known := s.sessions[files.Session(node.Session)]; known != nil {
+			node.Silent, node.Lacks = known.unresponsive(), uint32(known.declared.lacks())
+		}
 	}
 	return reply, nil
 }

@@ -33,7 +33,7 @@ var cores = []string{
 // vocabulary are the packages that a core may import beside other cores. It uses only their types and values, or hooks
 // that do nothing unless a test's build tag enables them.
 var vocabulary = []string{
-	"internal/plantedbug", "internal/poison", "proto/filespb", "files", "files/locks", "files/node/attrs", "client/archive/internal/format",
+	"internal/plantedbug", "internal/poison", "proto/filespb", "files", "files/acl", "files/locks", "files/node/attrs", "client/archive/internal/format",
 }
 
 // impure are what no core imports; a name ending in / stands for all below it.

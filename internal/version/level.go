@@ -17,6 +17,8 @@ const (
 	// SafeDefaults says that every server runs release 0.7.0 or later. It turns on the checks of that
 	// release that need new records or request fields.
 	SafeDefaults Level = 14
+	// ACLs lets a file system have ACLs, and quotas on directories.
+	ACLs Level = 14
 	// OldestPeerLevel is the level of release 0.6.0. A server that does not support it is refused.
 	OldestPeerLevel Level = 13
 	// Newest is the highest level that this program supports.
@@ -33,6 +35,7 @@ var features = []struct {
 	{Rewinds, "sharing with earlier dataset versions"},
 	{FileQuotas, "quotas in file systems"},
 	{SafeDefaults, "stricter checks of tenants, backups and quotas"},
+	{ACLs, "ACLs and quotas on directories"},
 }
 
 // Off returns the names of this program's features that are off at level l.

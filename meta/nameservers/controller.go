@@ -109,7 +109,7 @@ func (c *Controller) Run(ctx context.Context) {
 			if holder, _ := view.Session(v.Holder); v.Removed || v.Holder != 0 && !holder.Janitor {
 				continue
 			}
-			if server := c.nextServer(v.ID, c.candidates(view)); server != 0 {
+			if server := c.nextServer(v.ID, c.candidates(view, v)); server != 0 {
 				calls.Go(func() { c.start(ctx, server, v) })
 			}
 		}

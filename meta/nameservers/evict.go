@@ -37,13 +37,13 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 			reason = files.LogStalled
 		}
 	})
-	if unreached && len(c.candidates(view)) > 1 && c.canWriteElsewhere(view, index) {
+	if unreached && len(c.candidates(view, index)) > 1 && c.canWriteElsewhere(view, index) {
 		reason = fmt.Sprintf("several client hosts cannot connect to chunk server %d", host)
 	}
 	if c.leader.Alive.Pausing(host) && c.canWriteElsewhere(view, index) {
 		reason = fmt.Sprintf("chunk server %d keeps pausing", host)
 	}
-	if c.leader.Links.Faulty(host) && len(c.candidates(view)) > 0 {
+	if c.leader.Links.Faulty(host) && len(c.candidates(view, index)) > 0 {
 		reason = "its chunk server's network link is faulty"
 	}
 	if reason == "" {
@@ -75,7 +75,7 @@ func (fs *fileSystem) stallIsDue(stalled bool, now time.Time) bool {
 // canWriteElsewhere reports whether the cell has the servers and the space for a successor to load and write the index.
 // If not, a stalled name server is better than none, because it still answers reads.
 func (c *Controller) canWriteElsewhere(view *state.View, index *state.Volume) bool {
-	if len(c.candidates(view)) <= int(index.Geometry.M) || c.leader.Space.IndexFull(view, index) || c.leader.Space.Short(index) {
+	if len(c.candidates(view, index)) <= int(index.Geometry.M) || c.leader.Space.IndexFull(view, index) || c.leader.Space.Short(index) {
 		return false
 	}
 	lost := c.lost.Get(view, c.rt.Now(), func() state.LostSegments { return view.Lost(c.leader.Alive.Present) })

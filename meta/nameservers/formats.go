@@ -7,6 +7,7 @@ import (
 
 	"strake/files"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/annotation"
 	"strake/meta/consensus"
 	"strake/meta/state"
@@ -23,27 +24,39 @@ func (c *Controller) format(view *state.View, index *state.Volume) uint32 {
 
 // UpgradeFileSystem implements filespb.FileSystemsServer.
 func (c *Controller) UpgradeFileSystem(ctx context.Context, r *filespb.UpgradeFileSystemRequest) (*filespb.UpgradeFileSystemReply, error) {
-	_, index, err := c.find(ctx, wire.RefIn(r.GetTenant(), r.GetVolume(), 0))
+	view, index, err := c.find(ctx, wire.RefIn(r.GetTenant(), r.GetVolume(), 0))
 	if err != nil {
 		return nil, err
 	}
-	if r.GetDryRun() {
-		return &filespb.UpgradeFileSystemReply{}, nil
+	reply := &filespb.UpgradeFileSystemReply{Format: files.LinksFormat}
+	if version.Level(view.Version()) >= version.ACLs {
+		reply.Format = files.ACLFormat
 	}
-	return &filespb.UpgradeFileSystemReply{}, c.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
-		annotation.Set(tx, index, files.FormatAnnotation, strconv.Itoa(files.FormatVersion))
+	reply.Format = max(reply.Format, c.format(view, index))
+	if r.GetDryRun() {
+		return reply, nil
+	}
+	return reply, c.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
+		annotation.Set(tx, index, files.FormatAnnotation, strconv.Itoa(int(reply.Format)))
 		return nil
 	})
 }
 
-// candidates returns the chunk servers that may run a name server.
-func (c *Controller) candidates(view *state.View) (ids []layout.ServerID) {
+// candidates returns the chunk servers that may run a file system's name server.
+func (c *Controller) candidates(view *state.View, index *state.Volume) (ids []layout.ServerID) {
+	format := c.format(view, index)
 	for _, s := range view.Servers() {
-		if c.leader.TakesWork(&s) {
+		if c.leader.TakesWork(&s) && !c.isTooOld(s.ID, format) {
 			ids = append(ids, s.ID)
 		}
 	}
 	return ids
+}
+
+// isTooOld reports whether a chunk server is known not to support a format. One of release 0.6.0 can return to a finalized cell.
+func (c *Controller) isTooOld(id layout.ServerID, format uint32) bool {
+	levels, heard := c.leader.Alive.Levels(id)
+	return format >= files.ACLFormat && heard && levels.Newest < version.ACLs
 }
 
 // unsharedLocks warns if a node's locks do not exclude the file system's other nodes, or returns "".

@@ -145,13 +145,11 @@ func pruneQuotas(tx *consensus.Tx) {
 // files of a user who is over the quota, so no quota applies while the file system is being restored or is
 // a standby's replica.
 func addQuotas(view *state.View, index *state.Volume, known uint64, reply *filespb.ReportFileSystemReply) {
-	stamp, found := quotaStamps.Get(view, quotaPrefix(index.ID))
-	if !found {
-		return
-	}
 	var described filespb.FileSystem
 	standby.Describe(view, index, &described)
-	if described.Standby || strings.HasPrefix(annotation.Value(view, index, files.RestoreAnnotation), files.Restoring) {
+	reply.QuotasSuspended = described.Standby || strings.HasPrefix(annotation.Value(view, index, files.RestoreAnnotation), files.Restoring)
+	stamp, found := quotaStamps.Get(view, quotaPrefix(index.ID))
+	if !found || reply.QuotasSuspended {
 		return
 	}
 	reply.QuotaStamp = stamp.Stamp

@@ -150,6 +150,9 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	if host, _ := view.Server(layout.ServerID(r.GetServer().GetServer())); !host.Up { // nodes probably cannot reach it
 		return nil, errs.New(errs.LeaseLost, "", "the name server's chunk server is down")
 	}
+	if c.isTooOld(layout.ServerID(r.GetServer().GetServer()), c.format(view, v)) {
+		return nil, errs.New(errs.LeaseLost, "", "the name server's release is too old for the format of %s", v.FullName())
+	}
 	setBackTo, err := standby.Reset(ctx, c.store, view, v, r.GetIsSetBack())
 	if err != nil {
 		return nil, err

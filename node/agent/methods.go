@@ -132,7 +132,7 @@ func (c *session) hello(ctx context.Context, r *request) error {
 	c.noteMount(p)
 	return r.setResult(wire.Welcome{Version: wire.Version, Release: cfg.Release, Cell: cfg.Client.Addresses, CellID: c.cell.ID(),
 		PID: os.Getpid(), Cache: c.server.cache.enabled(), Private: cfg.IdleTimeout > 0,
-		Optional: cfg.CacheDir == "" && !c.server.metered.Load()})
+		Optional: cfg.CacheDir == "" && !c.server.metered.Load(), TakesUmask: true})
 }
 
 type nameParams struct {

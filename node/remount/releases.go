@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"strake/files"
 	"strake/files/fusemount"
 	"strake/internal/errs"
 	"strake/internal/version"
@@ -24,18 +25,21 @@ func checkMountRelease(ctx context.Context) error {
 	if !ok {
 		return nil // fusemount.Inherit refuses the mount instead, and its standby takes over.
 	}
-	if printed := versionOf(ctx, parent); version.IsTooOld(printed) {
+	if printed := versionOf(ctx, parent).Version; version.IsTooOld(printed) {
 		// The mount passes on only the message, so that has the remedy too.
 		return errs.New(errs.Version, "", "the mount runs strake %s; remount it with release %s first, or unmount it and mount it again", printed, version.OldestPeerRelease)
 	}
 	return nil
 }
 
-// checkProgramRelease runs in the mount's process.
-func checkProgramRelease(ctx context.Context, path, name string) error {
-	if printed := versionOf(ctx, path); version.IsTooOld(printed) {
-		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, printed, version.OldestPeerRelease).
-			WithHint("the mount goes on as before; unmount it, and mount it again with that program")
+// checkProgramRelease runs in the mount's process. hasACLs is as in fusemount.Connection.
+func checkProgramRelease(ctx context.Context, path, name string, hasACLs bool) error {
+	const hint = "the mount goes on as before; unmount it, and mount it again with that program"
+	switch printed := versionOf(ctx, path); {
+	case version.IsTooOld(printed.Version):
+		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, printed.Version, version.OldestPeerRelease).WithHint(hint)
+	case hasACLs && printed.Formats.FileSystem < files.ACLFormat:
+		return errs.New(errs.Version, "", "%s does not support ACLs, which the kernel expects of a mount that release 0.7.0 or later has made", name).WithHint(hint)
 	}
 	return nil
 }
@@ -60,17 +64,24 @@ func parentProgram() (path string, ok bool) {
 	return fmt.Sprintf("/proc/%d/exe", stat.PPID), err == nil && status.UIDs[savedUID] == uint64(os.Geteuid())
 }
 
-// versionOf returns the version that a program prints, or "" if it prints none.
-func versionOf(ctx context.Context, path string) string {
+// build is a part of the output of strake version.
+type build struct {
+	Version string
+	Formats struct {
+		FileSystem int `json:"file-system"`
+	}
+}
+
+// versionOf returns what a program prints of its version, which may be nothing.
+func versionOf(ctx context.Context, path string) (printed build) {
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	var stdout bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, "version", "-o", "json")
 	cmd.Args[0], cmd.Dir, cmd.Stdout = "strake", "/", &stdout
 	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
-	var printed struct{ Version string }
 	if fusemount.AsOriginalUser(cmd.Start) == nil && cmd.Wait() == nil {
 		_ = json.Unmarshal(stdout.Bytes(), &printed)
 	}
-	return printed.Version
+	return printed
 }

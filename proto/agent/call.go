@@ -77,6 +77,8 @@ type Welcome struct {
 	// Optional says that the agent has no cache and exports no metrics, so nothing is lost by bypassing it
 	// for reads.
 	Optional bool `json:"optional,omitempty"`
+	// TakesUmask says that fs.mkdir and fs.open have the parameter umask, which release 0.6.0 refuses.
+	TakesUmask bool `json:"takes_umask,omitempty"`
 }
 
 // Open holds the parameters of the open method.

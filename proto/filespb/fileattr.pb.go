@@ -24,19 +24,24 @@ const (
 )
 
 type Attr struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
-	Mode          uint32                 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
-	Uid           uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
-	Gid           uint32                 `protobuf:"varint,4,opt,name=gid,proto3" json:"gid,omitempty"`
-	Size          uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"` // bytes
-	Blocks        uint64                 `protobuf:"varint,6,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	Atime         int64                  `protobuf:"varint,7,opt,name=atime,proto3" json:"atime,omitempty"`
-	Mtime         int64                  `protobuf:"varint,8,opt,name=mtime,proto3" json:"mtime,omitempty"`
-	Ctime         int64                  `protobuf:"varint,9,opt,name=ctime,proto3" json:"ctime,omitempty"`
-	Version       uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`                         // the clock of the last commit
-	ExtraLinks    uint32                 `protobuf:"varint,11,opt,name=extra_links,json=extraLinks,proto3" json:"extra_links,omitempty"` // its names, less one
-	HasXattrs     bool                   `protobuf:"varint,12,opt,name=has_xattrs,json=hasXattrs,proto3" json:"has_xattrs,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Inode      uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Mode       uint32                 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	Uid        uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid        uint32                 `protobuf:"varint,4,opt,name=gid,proto3" json:"gid,omitempty"`
+	Size       uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"` // bytes
+	Blocks     uint64                 `protobuf:"varint,6,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Atime      int64                  `protobuf:"varint,7,opt,name=atime,proto3" json:"atime,omitempty"`
+	Mtime      int64                  `protobuf:"varint,8,opt,name=mtime,proto3" json:"mtime,omitempty"`
+	Ctime      int64                  `protobuf:"varint,9,opt,name=ctime,proto3" json:"ctime,omitempty"`
+	Version    uint64                 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`                         // the clock of the last commit
+	ExtraLinks uint32                 `protobuf:"varint,11,opt,name=extra_links,json=extraLinks,proto3" json:"extra_links,omitempty"` // its names, less one
+	HasXattrs  bool                   `protobuf:"varint,12,opt,name=has_xattrs,json=hasXattrs,proto3" json:"has_xattrs,omitempty"`
+	// These are as in package acl. The mode has three of the access ACL's entries.
+	AccessAcl  []byte `protobuf:"bytes,13,opt,name=access_acl,json=accessAcl,proto3" json:"access_acl,omitempty"`
+	DefaultAcl []byte `protobuf:"bytes,14,opt,name=default_acl,json=defaultAcl,proto3" json:"default_acl,omitempty"`
+	// The ID of the directory quota that counts the inode, or that counts what is below it. That quota may have been removed.
+	Project       uint32 `protobuf:"varint,15,opt,name=project,proto3" json:"project,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,11 +160,32 @@ func (x *Attr) GetHasXattrs() bool {
 	return false
 }
 
+func (x *Attr) GetAccessAcl() []byte {
+	if x != nil {
+		return x.AccessAcl
+	}
+	return nil
+}
+
+func (x *Attr) GetDefaultAcl() []byte {
+	if x != nil {
+		return x.DefaultAcl
+	}
+	return nil
+}
+
+func (x *Attr) GetProject() uint32 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
 var File_fileattr_proto protoreflect.FileDescriptor
 
 const file_fileattr_proto_rawDesc = "" +
 	"\n" +
-	"\x0efileattr.proto\x12\x0fstrake.files.v1\"\x9c\x02\n" +
+	"\x0efileattr.proto\x12\x0fstrake.files.v1\"\xf6\x02\n" +
 	"\x04Attr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x10\n" +
@@ -175,7 +201,12 @@ const file_fileattr_proto_rawDesc = "" +
 	"\vextra_links\x18\v \x01(\rR\n" +
 	"extraLinks\x12\x1d\n" +
 	"\n" +
-	"has_xattrs\x18\f \x01(\bR\thasXattrsB\x16Z\x14strake/proto/filespbb\x06proto3"
+	"has_xattrs\x18\f \x01(\bR\thasXattrs\x12\x1d\n" +
+	"\n" +
+	"access_acl\x18\r \x01(\fR\taccessAcl\x12\x1f\n" +
+	"\vdefault_acl\x18\x0e \x01(\fR\n" +
+	"defaultAcl\x12\x18\n" +
+	"\aproject\x18\x0f \x01(\rR\aprojectB\x16Z\x14strake/proto/filespbb\x06proto3"
 
 var (
 	file_fileattr_proto_rawDescOnce sync.Once

@@ -707,6 +707,7 @@ func (x *UpgradeFileSystemRequest) GetDryRun() bool {
 
 type UpgradeFileSystemReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"` // the one that is allowed afterwards; absent from leaders before release 0.7.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -739,6 +740,13 @@ func (x *UpgradeFileSystemReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use UpgradeFileSystemReply.ProtoReflect.Descriptor instead.
 func (*UpgradeFileSystemReply) Descriptor() ([]byte, []int) {
 	return file_filesystems_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *UpgradeFileSystemReply) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
 }
 
 type SetQuotasRequest struct {
@@ -1202,11 +1210,12 @@ type ReportFileSystemReply struct {
 	// If not empty, the server must give the file system the content of this snapshot, its newest, before it serves.
 	SetBackTo string `protobuf:"bytes,12,opt,name=set_back_to,json=setBackTo,proto3" json:"set_back_to,omitempty"`
 	// The stamp changes with the quotas to enforce, which are listed only if the request had another.
-	QuotaStamp    uint64   `protobuf:"varint,13,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"`
-	Quotas        []*Quota `protobuf:"bytes,14,rep,name=quotas,proto3" json:"quotas,omitempty"`
-	Space         *Space   `protobuf:"bytes,15,opt,name=space,proto3" json:"space,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	QuotaStamp      uint64   `protobuf:"varint,13,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"`
+	Quotas          []*Quota `protobuf:"bytes,14,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	Space           *Space   `protobuf:"bytes,15,opt,name=space,proto3" json:"space,omitempty"`
+	QuotasSuspended bool     `protobuf:"varint,16,opt,name=quotas_suspended,json=quotasSuspended,proto3" json:"quotas_suspended,omitempty"` // the file system is being restored, or is a standby's replica
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
@@ -1342,6 +1351,13 @@ func (x *ReportFileSystemReply) GetSpace() *Space {
 		return x.Space
 	}
 	return nil
+}
+
+func (x *ReportFileSystemReply) GetQuotasSuspended() bool {
+	if x != nil {
+		return x.QuotasSuspended
+	}
+	return false
 }
 
 type IndexSnapshot struct {
@@ -1578,8 +1594,9 @@ const file_filesystems_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x18\n" +
-	"\x16UpgradeFileSystemReply\"\xa2\x01\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"0\n" +
+	"\x16UpgradeFileSystemReply\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\"\xa2\x01\n" +
 	"\x10SetQuotasRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
@@ -1611,7 +1628,7 @@ const file_filesystems_proto_rawDesc = "" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb6\x04\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe1\x04\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1632,7 +1649,8 @@ const file_filesystems_proto_rawDesc = "" +
 	"\vquota_stamp\x18\r \x01(\x04R\n" +
 	"quotaStamp\x12.\n" +
 	"\x06quotas\x18\x0e \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\x12,\n" +
-	"\x05space\x18\x0f \x01(\v2\x16.strake.files.v1.SpaceR\x05space\"E\n" +
+	"\x05space\x18\x0f \x01(\v2\x16.strake.files.v1.SpaceR\x05space\x12)\n" +
+	"\x10quotas_suspended\x18\x10 \x01(\bR\x0fquotasSuspended\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +

@@ -40,7 +40,7 @@ type FileSystemsClient interface {
 	ListFileSystems(ctx context.Context, in *ListFileSystemsRequest, opts ...grpc.CallOption) (*ListFileSystemsReply, error)
 	// RemoveFileSystem stops the name server, and removes the index volume. Purging that purges the data volumes.
 	RemoveFileSystem(ctx context.Context, in *RemoveFileSystemRequest, opts ...grpc.CallOption) (*RemoveFileSystemReply, error)
-	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
+	// UpgradeFileSystem allows the newest format that the cell's format level permits, unless that is done already.
 	UpgradeFileSystem(ctx context.Context, in *UpgradeFileSystemRequest, opts ...grpc.CallOption) (*UpgradeFileSystemReply, error)
 	// SetQuotas fails until the cell is finalized for release 0.6.0.
 	SetQuotas(ctx context.Context, in *SetQuotasRequest, opts ...grpc.CallOption) (*SetQuotasReply, error)
@@ -160,7 +160,7 @@ type FileSystemsServer interface {
 	ListFileSystems(context.Context, *ListFileSystemsRequest) (*ListFileSystemsReply, error)
 	// RemoveFileSystem stops the name server, and removes the index volume. Purging that purges the data volumes.
 	RemoveFileSystem(context.Context, *RemoveFileSystemRequest) (*RemoveFileSystemReply, error)
-	// UpgradeFileSystem allows the newest format, unless that is done already. It fails while there are old chunk servers.
+	// UpgradeFileSystem allows the newest format that the cell's format level permits, unless that is done already.
 	UpgradeFileSystem(context.Context, *UpgradeFileSystemRequest) (*UpgradeFileSystemReply, error)
 	// SetQuotas fails until the cell is finalized for release 0.6.0.
 	SetQuotas(context.Context, *SetQuotasRequest) (*SetQuotasReply, error)

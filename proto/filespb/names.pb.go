@@ -326,6 +326,8 @@ type Request struct {
 	ChecksQuotas bool `protobuf:"varint,6,opt,name=checks_quotas,json=checksQuotas,proto3" json:"checks_quotas,omitempty"`
 	// The node takes a NameLease instead of directory_lease. Name servers before release 0.6.0 refuse it.
 	Cache *NameCache `protobuf:"bytes,7,opt,name=cache,proto3" json:"cache,omitempty"`
+	// The files.Features that the node honors. Name servers before release 0.7.0 refuse it.
+	Features uint32 `protobuf:"varint,8,opt,name=features,proto3" json:"features,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Request_OpenSession
@@ -355,6 +357,8 @@ type Request struct {
 	//	*Request_ReportGrowth
 	//	*Request_GetBalances
 	//	*Request_GetChanges
+	//	*Request_SetDirectoryQuota
+	//	*Request_ListDirectoryQuotas
 	Op            isRequest_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -437,6 +441,13 @@ func (x *Request) GetCache() *NameCache {
 		return x.Cache
 	}
 	return nil
+}
+
+func (x *Request) GetFeatures() uint32 {
+	if x != nil {
+		return x.Features
+	}
+	return 0
 }
 
 func (x *Request) GetOp() isRequest_Op {
@@ -689,6 +700,24 @@ func (x *Request) GetGetChanges() *GetChanges {
 	return nil
 }
 
+func (x *Request) GetSetDirectoryQuota() *SetDirectoryQuota {
+	if x != nil {
+		if x, ok := x.Op.(*Request_SetDirectoryQuota); ok {
+			return x.SetDirectoryQuota
+		}
+	}
+	return nil
+}
+
+func (x *Request) GetListDirectoryQuotas() *ListDirectoryQuotas {
+	if x != nil {
+		if x, ok := x.Op.(*Request_ListDirectoryQuotas); ok {
+			return x.ListDirectoryQuotas
+		}
+	}
+	return nil
+}
+
 type isRequest_Op interface {
 	isRequest_Op()
 }
@@ -802,6 +831,15 @@ type Request_GetChanges struct {
 	GetChanges *GetChanges `protobuf:"bytes,36,opt,name=get_changes,json=getChanges,proto3,oneof"`
 }
 
+type Request_SetDirectoryQuota struct {
+	// Name servers before release 0.7.0 refuse the rest.
+	SetDirectoryQuota *SetDirectoryQuota `protobuf:"bytes,37,opt,name=set_directory_quota,json=setDirectoryQuota,proto3,oneof"`
+}
+
+type Request_ListDirectoryQuotas struct {
+	ListDirectoryQuotas *ListDirectoryQuotas `protobuf:"bytes,38,opt,name=list_directory_quotas,json=listDirectoryQuotas,proto3,oneof"`
+}
+
 func (*Request_OpenSession) isRequest_Op() {}
 
 func (*Request_CloseSession) isRequest_Op() {}
@@ -856,6 +894,10 @@ func (*Request_GetBalances) isRequest_Op() {}
 
 func (*Request_GetChanges) isRequest_Op() {}
 
+func (*Request_SetDirectoryQuota) isRequest_Op() {}
+
+func (*Request_ListDirectoryQuotas) isRequest_Op() {}
+
 type Reply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Errno   uint32                 `protobuf:"varint,1,opt,name=errno,proto3" json:"errno,omitempty"`     // Linux's generic number
@@ -877,7 +919,7 @@ type Reply struct {
 	More           bool              `protobuf:"varint,16,opt,name=more,proto3" json:"more,omitempty"`
 	Session        uint64            `protobuf:"varint,17,opt,name=session,proto3" json:"session,omitempty"`
 	Ranges         []*Range          `protobuf:"bytes,18,rep,name=ranges,proto3" json:"ranges,omitempty"` // a grant, or the garbage that a node must discard
-	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY, and with conflict
+	Holder         *LockHolder       `protobuf:"bytes,19,opt,name=holder,proto3" json:"holder,omitempty"` // with EBUSY, and with conflict; with EOPNOTSUPP, a node that lacks a feature
 	Nodes          []*Node           `protobuf:"bytes,20,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	SharesLocks    bool              `protobuf:"varint,21,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"` // the new session does
 	OnlyChanges    bool              `protobuf:"varint,22,opt,name=only_changes,json=onlyChanges,proto3" json:"only_changes,omitempty"` // extents has only those that are newer than Open.since
@@ -888,7 +930,7 @@ type Reply struct {
 	Xattrs         []*Xattr          `protobuf:"bytes,27,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
 	Ended          uint64            `protobuf:"varint,28,opt,name=ended,proto3" json:"ended,omitempty"`                          // the session that a Reclaim has found open, and whose write leases it has passed on
 	OverQuota      bool              `protobuf:"varint,29,opt,name=over_quota,json=overQuota,proto3" json:"over_quota,omitempty"` // with ENOSPC: a request without checks_quotas is refused for a quota
-	Balances       []*Balance        `protobuf:"bytes,30,rep,name=balances,proto3" json:"balances,omitempty"`
+	Balances       []*Balance        `protobuf:"bytes,30,rep,name=balances,proto3" json:"balances,omitempty"`                     // after a GetAttr, that of the directory quota which applies
 	// These answer GetBalances.
 	Removed   uint64   `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still open
 	Retained  uint64   `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
@@ -896,11 +938,14 @@ type Reply struct {
 	Space     *Space   `protobuf:"bytes,34,opt,name=space,proto3" json:"space,omitempty"`                           // absent if a server runs a release before 0.7.0
 	IndexFull bool     `protobuf:"varint,35,opt,name=index_full,json=indexFull,proto3" json:"index_full,omitempty"` // the index takes no further extents
 	// After a Remove or a Rename, the file that has lost its last name. After a heartbeat, such files that the node has open.
-	Nameless      []uint64   `protobuf:"varint,36,rep,packed,name=nameless,proto3" json:"nameless,omitempty"`
-	Lease         *NameLease `protobuf:"bytes,40,opt,name=lease,proto3" json:"lease,omitempty"`
-	Recalled      *Term      `protobuf:"bytes,41,opt,name=recalled,proto3" json:"recalled,omitempty"` // answers a Watch: the node must drop this term
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Nameless []uint64 `protobuf:"varint,36,rep,packed,name=nameless,proto3" json:"nameless,omitempty"`
+	Format   uint32   `protobuf:"varint,37,opt,name=format,proto3" json:"format,omitempty"` // the highest that the index may use; absent if the server runs a release before 0.7.0
+	// These answer ListDirectoryQuotas. With EXDEV, it is the quota above or below the directory of a SetDirectoryQuota.
+	DirectoryQuotas []*DirectoryQuota `protobuf:"bytes,38,rep,name=directory_quotas,json=directoryQuotas,proto3" json:"directory_quotas,omitempty"`
+	Lease           *NameLease        `protobuf:"bytes,40,opt,name=lease,proto3" json:"lease,omitempty"`
+	Recalled        *Term             `protobuf:"bytes,41,opt,name=recalled,proto3" json:"recalled,omitempty"` // answers a Watch: the node must drop this term
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Reply) Reset() {
@@ -1181,6 +1226,20 @@ func (x *Reply) GetIndexFull() bool {
 func (x *Reply) GetNameless() []uint64 {
 	if x != nil {
 		return x.Nameless
+	}
+	return nil
+}
+
+func (x *Reply) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Reply) GetDirectoryQuotas() []*DirectoryQuota {
+	if x != nil {
+		return x.DirectoryQuotas
 	}
 	return nil
 }
@@ -1983,13 +2042,15 @@ func (x *Open) GetSince() uint64 {
 
 // Create makes a directory, a symbolic link, a pipe, a socket, or a file whose write lock it takes.
 type Create struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Dir           uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
-	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Mode          uint32                 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"`
-	Uid           uint32                 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
-	Gid           uint32                 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
-	Target        []byte                 `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Dir    uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Name   []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Mode   uint32                 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Uid    uint32                 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid    uint32                 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
+	Target []byte                 `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	// The bits that the umask has removed from mode. A default ACL applies in its place. It is sent only with Request.features.
+	Umask         uint32 `protobuf:"varint,7,opt,name=umask,proto3" json:"umask,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2064,6 +2125,13 @@ func (x *Create) GetTarget() []byte {
 		return x.Target
 	}
 	return nil
+}
+
+func (x *Create) GetUmask() uint32 {
+	if x != nil {
+		return x.Umask
+	}
+	return 0
 }
 
 // Link gives an inode another name.
@@ -2264,13 +2332,18 @@ func (x *Rename) GetNoReplace() bool {
 }
 
 type SetAttr struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
-	Mode          *uint32                `protobuf:"varint,2,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
-	Uid           *uint32                `protobuf:"varint,3,opt,name=uid,proto3,oneof" json:"uid,omitempty"`
-	Gid           *uint32                `protobuf:"varint,4,opt,name=gid,proto3,oneof" json:"gid,omitempty"`
-	Atime         *int64                 `protobuf:"varint,5,opt,name=atime,proto3,oneof" json:"atime,omitempty"`
-	Mtime         *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Inode uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
+	Mode  *uint32                `protobuf:"varint,2,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
+	Uid   *uint32                `protobuf:"varint,3,opt,name=uid,proto3,oneof" json:"uid,omitempty"`
+	Gid   *uint32                `protobuf:"varint,4,opt,name=gid,proto3,oneof" json:"gid,omitempty"`
+	Atime *int64                 `protobuf:"varint,5,opt,name=atime,proto3,oneof" json:"atime,omitempty"`
+	Mtime *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
+	// The rest is sent only with Request.features. An access ACL also sets the rights in the mode, unless mode is present.
+	// An empty ACL removes the inode's.
+	AccessAcl     []byte `protobuf:"bytes,7,opt,name=access_acl,json=accessAcl,proto3,oneof" json:"access_acl,omitempty"`
+	DefaultAcl    []byte `protobuf:"bytes,8,opt,name=default_acl,json=defaultAcl,proto3,oneof" json:"default_acl,omitempty"`
+	ClearSetgid   bool   `protobuf:"varint,9,opt,name=clear_setgid,json=clearSetgid,proto3" json:"clear_setgid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2345,6 +2418,27 @@ func (x *SetAttr) GetMtime() int64 {
 		return *x.Mtime
 	}
 	return 0
+}
+
+func (x *SetAttr) GetAccessAcl() []byte {
+	if x != nil {
+		return x.AccessAcl
+	}
+	return nil
+}
+
+func (x *SetAttr) GetDefaultAcl() []byte {
+	if x != nil {
+		return x.DefaultAcl
+	}
+	return nil
+}
+
+func (x *SetAttr) GetClearSetgid() bool {
+	if x != nil {
+		return x.ClearSetgid
+	}
+	return false
 }
 
 type Xattr struct {
@@ -3359,6 +3453,7 @@ type Growth struct {
 	Gid           uint32                 `protobuf:"varint,4,opt,name=gid,proto3" json:"gid,omitempty"`
 	Blocks        uint64                 `protobuf:"varint,5,opt,name=blocks,proto3" json:"blocks,omitempty"` // all that it has
 	Added         uint64                 `protobuf:"varint,6,opt,name=added,proto3" json:"added,omitempty"`   // by how many it has grown since that version
+	Project       uint32                 `protobuf:"varint,7,opt,name=project,proto3" json:"project,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3431,6 +3526,13 @@ func (x *Growth) GetBlocks() uint64 {
 func (x *Growth) GetAdded() uint64 {
 	if x != nil {
 		return x.Added
+	}
+	return 0
+}
+
+func (x *Growth) GetProject() uint32 {
+	if x != nil {
+		return x.Project
 	}
 	return 0
 }
@@ -3631,6 +3733,7 @@ type Node struct {
 	Writing       [][]byte               `protobuf:"bytes,4,rep,name=writing,proto3" json:"writing,omitempty"` // the paths of the first files whose locks it has
 	Locks         uint64                 `protobuf:"varint,5,opt,name=locks,proto3" json:"locks,omitempty"`    // how many it has in all
 	SharesLocks   bool                   `protobuf:"varint,6,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"`
+	Lacks         uint32                 `protobuf:"varint,7,opt,name=lacks,proto3" json:"lacks,omitempty"` // the files.Features that it is known not to honor
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3707,6 +3810,13 @@ func (x *Node) GetSharesLocks() bool {
 	return false
 }
 
+func (x *Node) GetLacks() uint32 {
+	if x != nil {
+		return x.Lacks
+	}
+	return 0
+}
+
 var File_names_proto protoreflect.FileDescriptor
 
 const file_names_proto_rawDesc = "" +
@@ -3721,7 +3831,7 @@ const file_names_proto_rawDesc = "" +
 	"\x15StopNameServerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13StopNameServerReply\"\xd7\r\n" +
+	"\x13StopNameServerReply\"\xa5\x0f\n" +
 	"\aRequest\x12\x1f\n" +
 	"\vfile_system\x18\x01 \x01(\x04R\n" +
 	"fileSystem\x12\x16\n" +
@@ -3730,7 +3840,8 @@ const file_names_proto_rawDesc = "" +
 	"\x04slot\x18\x04 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12#\n" +
 	"\rchecks_quotas\x18\x06 \x01(\bR\fchecksQuotas\x120\n" +
-	"\x05cache\x18\a \x01(\v2\x1a.strake.files.v1.NameCacheR\x05cache\x12E\n" +
+	"\x05cache\x18\a \x01(\v2\x1a.strake.files.v1.NameCacheR\x05cache\x12\x1a\n" +
+	"\bfeatures\x18\b \x01(\rR\bfeatures\x12E\n" +
 	"\fopen_session\x18\n" +
 	" \x01(\v2 .strake.files.v1.OpenNodeSessionH\x00R\vopenSession\x12H\n" +
 	"\rclose_session\x18\v \x01(\v2!.strake.files.v1.CloseNodeSessionH\x00R\fcloseSession\x12>\n" +
@@ -3763,8 +3874,10 @@ const file_names_proto_rawDesc = "" +
 	"\rreport_growth\x18\" \x01(\v2\x1d.strake.files.v1.ReportGrowthH\x00R\freportGrowth\x12A\n" +
 	"\fget_balances\x18# \x01(\v2\x1c.strake.files.v1.GetBalancesH\x00R\vgetBalances\x12>\n" +
 	"\vget_changes\x18$ \x01(\v2\x1b.strake.files.v1.GetChangesH\x00R\n" +
-	"getChangesB\x04\n" +
-	"\x02op\"\x91\v\n" +
+	"getChanges\x12T\n" +
+	"\x13set_directory_quota\x18% \x01(\v2\".strake.files.v1.SetDirectoryQuotaH\x00R\x11setDirectoryQuota\x12Z\n" +
+	"\x15list_directory_quotas\x18& \x01(\v2$.strake.files.v1.ListDirectoryQuotasH\x00R\x13listDirectoryQuotasB\x04\n" +
+	"\x02op\"\xf5\v\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -3807,7 +3920,9 @@ const file_names_proto_rawDesc = "" +
 	"\x05space\x18\" \x01(\v2\x16.strake.files.v1.SpaceR\x05space\x12\x1d\n" +
 	"\n" +
 	"index_full\x18# \x01(\bR\tindexFull\x12\x1a\n" +
-	"\bnameless\x18$ \x03(\x04R\bnameless\x120\n" +
+	"\bnameless\x18$ \x03(\x04R\bnameless\x12\x16\n" +
+	"\x06format\x18% \x01(\rR\x06format\x12J\n" +
+	"\x10directory_quotas\x18& \x03(\v2\x1f.strake.files.v1.DirectoryQuotaR\x0fdirectoryQuotas\x120\n" +
 	"\x05lease\x18( \x01(\v2\x1a.strake.files.v1.NameLeaseR\x05lease\x121\n" +
 	"\brecalled\x18) \x01(\v2\x15.strake.files.v1.TermR\brecalled\"f\n" +
 	"\x06Extent\x12\x14\n" +
@@ -3869,14 +3984,15 @@ const file_names_proto_rawDesc = "" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\bR\x05write\x12\x1a\n" +
 	"\btruncate\x18\x03 \x01(\bR\btruncate\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x04R\x05since\"~\n" +
+	"\x05since\x18\x04 \x01(\x04R\x05since\"\x94\x01\n" +
 	"\x06Create\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x16\n" +
-	"\x06target\x18\x06 \x01(\fR\x06target\"B\n" +
+	"\x06target\x18\x06 \x01(\fR\x06target\x12\x14\n" +
+	"\x05umask\x18\a \x01(\rR\x05umask\"B\n" +
 	"\x04Link\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\x04R\x03dir\x12\x12\n" +
@@ -3891,19 +4007,26 @@ const file_names_proto_rawDesc = "" +
 	"\x06to_dir\x18\x03 \x01(\x04R\x05toDir\x12\x17\n" +
 	"\ato_name\x18\x04 \x01(\fR\x06toName\x12\x1d\n" +
 	"\n" +
-	"no_replace\x18\x05 \x01(\bR\tnoReplace\"\xc9\x01\n" +
+	"no_replace\x18\x05 \x01(\bR\tnoReplace\"\xd5\x02\n" +
 	"\aSetAttr\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x17\n" +
 	"\x04mode\x18\x02 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x15\n" +
 	"\x03uid\x18\x03 \x01(\rH\x01R\x03uid\x88\x01\x01\x12\x15\n" +
 	"\x03gid\x18\x04 \x01(\rH\x02R\x03gid\x88\x01\x01\x12\x19\n" +
 	"\x05atime\x18\x05 \x01(\x03H\x03R\x05atime\x88\x01\x01\x12\x19\n" +
-	"\x05mtime\x18\x06 \x01(\x03H\x04R\x05mtime\x88\x01\x01B\a\n" +
+	"\x05mtime\x18\x06 \x01(\x03H\x04R\x05mtime\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"access_acl\x18\a \x01(\fH\x05R\taccessAcl\x88\x01\x01\x12$\n" +
+	"\vdefault_acl\x18\b \x01(\fH\x06R\n" +
+	"defaultAcl\x88\x01\x01\x12!\n" +
+	"\fclear_setgid\x18\t \x01(\bR\vclearSetgidB\a\n" +
 	"\x05_modeB\x06\n" +
 	"\x04_uidB\x06\n" +
 	"\x04_gidB\b\n" +
 	"\x06_atimeB\b\n" +
-	"\x06_mtime\"1\n" +
+	"\x06_mtimeB\r\n" +
+	"\v_access_aclB\x0e\n" +
+	"\f_default_acl\"1\n" +
 	"\x05Xattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"!\n" +
@@ -3984,14 +4107,15 @@ const file_names_proto_rawDesc = "" +
 	"\fReportGrowth\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.strake.files.v1.GrowthR\x05files\x124\n" +
-	"\baccounts\x18\x03 \x03(\v2\x18.strake.files.v1.AccountR\baccounts\"\x8a\x01\n" +
+	"\baccounts\x18\x03 \x03(\v2\x18.strake.files.v1.AccountR\baccounts\"\xa4\x01\n" +
 	"\x06Growth\x12\x14\n" +
 	"\x05inode\x18\x01 \x01(\x04R\x05inode\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x10\n" +
 	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x04 \x01(\rR\x03gid\x12\x16\n" +
 	"\x06blocks\x18\x05 \x01(\x04R\x06blocks\x12\x14\n" +
-	"\x05added\x18\x06 \x01(\x04R\x05added\"C\n" +
+	"\x05added\x18\x06 \x01(\x04R\x05added\x12\x18\n" +
+	"\aproject\x18\a \x01(\rR\aproject\"C\n" +
 	"\vGetBalances\x124\n" +
 	"\baccounts\x18\x01 \x03(\v2\x18.strake.files.v1.AccountR\baccounts\"\"\n" +
 	"\n" +
@@ -4001,14 +4125,15 @@ const file_names_proto_rawDesc = "" +
 	"\aunknown\x18\x01 \x01(\bR\aunknown\x12\x18\n" +
 	"\achanged\x18\x02 \x03(\x04R\achanged\x12\x18\n" +
 	"\aunnamed\x18\x03 \x03(\x04R\aunnamed\"\v\n" +
-	"\tListNodes\"\xa1\x01\n" +
+	"\tListNodes\"\xb7\x01\n" +
 	"\x04Node\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06silent\x18\x03 \x01(\bR\x06silent\x12\x18\n" +
 	"\awriting\x18\x04 \x03(\fR\awriting\x12\x14\n" +
 	"\x05locks\x18\x05 \x01(\x04R\x05locks\x12!\n" +
-	"\fshares_locks\x18\x06 \x01(\bR\vsharesLocks2\x8a\x02\n" +
+	"\fshares_locks\x18\x06 \x01(\bR\vsharesLocks\x12\x14\n" +
+	"\x05lacks\x18\a \x01(\rR\x05lacks2\x8a\x02\n" +
 	"\vNameServers\x12a\n" +
 	"\x0fStartNameServer\x12'.strake.files.v1.StartNameServerRequest\x1a%.strake.files.v1.StartNameServerReply\x12^\n" +
 	"\x0eStopNameServer\x12&.strake.files.v1.StopNameServerRequest\x1a$.strake.files.v1.StopNameServerReply\x128\n" +
@@ -4077,12 +4202,15 @@ var file_names_proto_goTypes = []any{
 	(*ListNodes)(nil),              // 45: strake.files.v1.ListNodes
 	(*Node)(nil),                   // 46: strake.files.v1.Node
 	(*NameCache)(nil),              // 47: strake.files.v1.NameCache
-	(*Attr)(nil),                   // 48: strake.files.v1.Attr
-	(*Balance)(nil),                // 49: strake.files.v1.Balance
-	(*Space)(nil),                  // 50: strake.files.v1.Space
-	(*NameLease)(nil),              // 51: strake.files.v1.NameLease
-	(*Term)(nil),                   // 52: strake.files.v1.Term
-	(*Account)(nil),                // 53: strake.files.v1.Account
+	(*SetDirectoryQuota)(nil),      // 48: strake.files.v1.SetDirectoryQuota
+	(*ListDirectoryQuotas)(nil),    // 49: strake.files.v1.ListDirectoryQuotas
+	(*Attr)(nil),                   // 50: strake.files.v1.Attr
+	(*Balance)(nil),                // 51: strake.files.v1.Balance
+	(*Space)(nil),                  // 52: strake.files.v1.Space
+	(*DirectoryQuota)(nil),         // 53: strake.files.v1.DirectoryQuota
+	(*NameLease)(nil),              // 54: strake.files.v1.NameLease
+	(*Term)(nil),                   // 55: strake.files.v1.Term
+	(*Account)(nil),                // 56: strake.files.v1.Account
 }
 var file_names_proto_depIdxs = []int32{
 	47, // 0: strake.files.v1.Request.cache:type_name -> strake.files.v1.NameCache
@@ -4113,53 +4241,56 @@ var file_names_proto_depIdxs = []int32{
 	40, // 25: strake.files.v1.Request.report_growth:type_name -> strake.files.v1.ReportGrowth
 	42, // 26: strake.files.v1.Request.get_balances:type_name -> strake.files.v1.GetBalances
 	43, // 27: strake.files.v1.Request.get_changes:type_name -> strake.files.v1.GetChanges
-	48, // 28: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
-	8,  // 29: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
-	10, // 30: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
-	11, // 31: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
-	9,  // 32: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
-	12, // 33: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
-	46, // 34: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
-	31, // 35: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
-	32, // 36: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
-	37, // 37: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
-	25, // 38: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
-	49, // 39: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
-	44, // 40: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
-	50, // 41: strake.files.v1.Reply.space:type_name -> strake.files.v1.Space
-	51, // 42: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
-	52, // 43: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
-	48, // 44: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	8,  // 45: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
-	9,  // 46: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	9,  // 47: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	25, // 48: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	8,  // 49: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	10, // 50: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 51: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	24, // 52: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	24, // 53: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	32, // 54: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 55: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	32, // 56: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	32, // 57: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	37, // 58: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	32, // 59: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	32, // 60: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	41, // 61: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
-	53, // 62: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
-	53, // 63: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
-	2,  // 64: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 65: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 66: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 67: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 68: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 69: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	67, // [67:70] is the sub-list for method output_type
-	64, // [64:67] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	48, // 28: strake.files.v1.Request.set_directory_quota:type_name -> strake.files.v1.SetDirectoryQuota
+	49, // 29: strake.files.v1.Request.list_directory_quotas:type_name -> strake.files.v1.ListDirectoryQuotas
+	50, // 30: strake.files.v1.Reply.attr:type_name -> strake.files.v1.Attr
+	8,  // 31: strake.files.v1.Reply.extents:type_name -> strake.files.v1.Extent
+	10, // 32: strake.files.v1.Reply.positions:type_name -> strake.files.v1.VolumePosition
+	11, // 33: strake.files.v1.Reply.entries:type_name -> strake.files.v1.Entry
+	9,  // 34: strake.files.v1.Reply.ranges:type_name -> strake.files.v1.Range
+	12, // 35: strake.files.v1.Reply.holder:type_name -> strake.files.v1.LockHolder
+	46, // 36: strake.files.v1.Reply.nodes:type_name -> strake.files.v1.Node
+	31, // 37: strake.files.v1.Reply.wanted:type_name -> strake.files.v1.Wanted
+	32, // 38: strake.files.v1.Reply.conflict:type_name -> strake.files.v1.Lock
+	37, // 39: strake.files.v1.Reply.locked_files:type_name -> strake.files.v1.LockedFile
+	25, // 40: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
+	51, // 41: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
+	44, // 42: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
+	52, // 43: strake.files.v1.Reply.space:type_name -> strake.files.v1.Space
+	53, // 44: strake.files.v1.Reply.directory_quotas:type_name -> strake.files.v1.DirectoryQuota
+	54, // 45: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
+	55, // 46: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
+	50, // 47: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	8,  // 48: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
+	9,  // 49: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	9,  // 50: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	25, // 51: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	8,  // 52: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	10, // 53: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 54: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	24, // 55: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	24, // 56: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	32, // 57: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 58: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	32, // 59: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	32, // 60: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	37, // 61: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	32, // 62: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	32, // 63: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	41, // 64: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
+	56, // 65: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
+	56, // 66: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
+	2,  // 67: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 68: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 69: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 70: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 71: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 72: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	70, // [70:73] is the sub-list for method output_type
+	67, // [67:70] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }
@@ -4198,6 +4329,8 @@ func file_names_proto_init() {
 		(*Request_ReportGrowth)(nil),
 		(*Request_GetBalances)(nil),
 		(*Request_GetChanges)(nil),
+		(*Request_SetDirectoryQuota)(nil),
+		(*Request_ListDirectoryQuotas)(nil),
 	}
 	file_names_proto_msgTypes[22].OneofWrappers = []any{}
 	file_names_proto_msgTypes[26].OneofWrappers = []any{}

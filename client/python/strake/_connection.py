@@ -94,6 +94,8 @@ class Connection:
 
     def call(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
         undo = self._close_late_handle if method.endswith("open") else None
+        if "umask" in params and not self.welcome.get("takes_umask"):  # An agent of release 0.6.0 has no ACLs.
+            params = {name: value for name, value in params.items() if name != "umask"}
         result: dict[str, Any] = json.loads(self.request(CALL, _encode_call(method, params), undo=undo)[1])
         for notice in result.pop("notices", ()) if result else ():
             _diagnostics.warn(f"strake: {notice}")

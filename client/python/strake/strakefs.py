@@ -193,7 +193,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         try:
-            self._call("fs.mkdir", path, changes=True, mode=0o777 & ~_umask())
+            self._call("fs.mkdir", path, changes=True, **_new_mode(0o777))
         except errors.NotFoundError:
             if not create_parents or not self._parent(path):
                 raise
@@ -246,22 +246,34 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
                 self._remove(path)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        """Within a file system this is an atomic rename. As with mv, a directory as path2 receives path1."""
+        """Within a file system this is an atomic rename, unless it crosses the border of a directory's quota.
+
+        As with mv, a directory as path2 receives path1.
+        """
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         if source == target:
             return
         plain = isinstance(source, str) and isinstance(target, str) and not maxdepth and not self._is_pattern(source)
         if not plain or source.partition("/")[0] != target.partition("/")[0]:
-            recursive = recursive or plain and self.isdir(source)
-            if recursive:
-                self._refuse_to_lose_links(source, maxdepth)
-            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+            self._move_by_copying(path1, path2, recursive or plain and self.isdir(source), maxdepth, options)
             return
         if str(path2).endswith("/") or self.isdir(target):
             target += "/" + source.rpartition("/")[2]
         if self.auto_mkdir and self.exists(source):
             self.makedirs(self._parent(target), exist_ok=True)
-        self._rename(source, target)
+        try:
+            self._rename(source, target)
+        except errors.Error as error:
+            if error.errno != errno.EXDEV:
+                raise
+            self._move_by_copying(path1, path2, self.isdir(source), None, options)
+
+    def _move_by_copying(
+        self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None, options: dict[str, Any],
+    ) -> None:
+        if recursive:
+            self._refuse_to_lose_links(self._strip_protocol(path1), maxdepth)
+        super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
 
     def _refuse_to_lose_links(self, sources: Any, maxdepth: int | None) -> None:
         """A move by copying would remove the links that a copy leaves out."""
@@ -316,11 +328,17 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         return writable_file(self, path, handle, access, temporary)
 
     def _handle(self, path: str, access: str) -> FileHandle:
-        params = {**self._params(path), "access": access, "mode": 0 if access[0] == "r" else 0o666 & ~_umask()}
+        params = {**self._params(path), "access": access, **({} if access[0] == "r" else _new_mode(0o666))}
         cell = resolve("", self._cell)[0]
         handle = FileHandle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
         handle.name = path
         return handle
+
+
+def _new_mode(wanted: int) -> dict[str, Any]:
+    """Return the parameters for the mode of a new file. Where a default ACL applies, the umask does not."""
+    umask = _umask()
+    return {"mode": wanted & ~umask, "umask": wanted & umask}
 
 
 def _umask() -> int:

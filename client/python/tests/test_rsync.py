@@ -68,17 +68,20 @@ def set_attributes(top):
         os.utime(top / name, ns=(nanoseconds, nanoseconds), follow_symlinks=False)
 
 
-def add_what_cannot_be_stored(top):
-    """Return the lines with which rsync should list it."""
+def add_acl(top):
     # The entries are for the owner, user 0, the group, the mask and all others.
     entries = [(0x01, 6, -1), (0x02, 6, 0), (0x04, 4, -1), (0x10, 6, -1), (0x20, 0, -1)]
     acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
     os.setxattr(top / "acl", "system.posix_acl_access", acl)
+
+
+def add_what_cannot_be_stored(top):
+    """Return the lines with which rsync should list it."""
     if not REAL_ROOT:
-        return {".f.......a. acl"}
+        return set()
     os.setxattr(top / "labelled", "trusted.label", b"secret")
     os.mknod(top / "device", stat.S_IFCHR | 0o600, os.makedev(1, 3))
-    return {".f.......a. acl", ".f........x labelled", "cD+++++++++ device"}
+    return {".f........x labelled", "cD+++++++++ device"}
 
 
 def keep_working(top):
@@ -106,7 +109,7 @@ def describe(top):
             content = hashlib.sha256(path.read_bytes()).hexdigest()
         elif stat.S_ISLNK(info.st_mode):
             content = os.readlink(path)
-        keys = [key for key in os.listxattr(path, follow_symlinks=False) if key.startswith("user.")]
+        keys = [key for key in os.listxattr(path, follow_symlinks=False) if key.startswith(("user.", "system."))]
         attributes = {key: os.getxattr(path, key) for key in keys}
         first_name = first_names.setdefault(info.st_ino, name)
         found[name] = (info.st_mode, info.st_uid, info.st_gid, info.st_mtime_ns, content, attributes, first_name)
@@ -155,6 +158,7 @@ def test_the_recipe_moves_an_awkward_tree(run, tmp_path):
     add_files(old)
     add_other_kinds(old)
     set_attributes(old)
+    add_acl(old)
     left_behind = add_what_cannot_be_stored(old)
 
     run(create)

@@ -5,6 +5,7 @@ import io
 import os
 import pickle
 import signal
+import struct
 import subprocess
 import sys
 
@@ -278,3 +279,37 @@ def test_a_cache_drops_the_file_of_a_killed_process(fs, name, opener):
         wait_until(lambda: not fs.ls(name) and not os.listdir(directory), "the file is gone")
         fs.pipe(f"{name}/half", b"whole")
         assert fs.cat(f"{name}/half") == b"whole"
+
+
+def default_acl(*entries):
+    """Encode entries of a tag, rights and an ID as Linux does."""
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def test_a_default_acl_takes_the_place_of_the_umask(fs, here, mounts, name):
+    directory = f"{mounts[0]}/{name}"
+    owner, group, named_group, mask, others = 0x01, 0x04, 0x08, 0x10, 0x20
+    former = os.umask(0o077)
+    try:
+        fs.pipe(f"{here}/private", b"")
+        os.setxattr(directory, "system.posix_acl_default", default_acl(
+            (owner, 7, -1), (group, 0, -1), (named_group, 7, 2000), (mask, 7, -1), (others, 0, -1)))
+        fs.pipe(f"{here}/sub/shared", b"")
+    finally:
+        os.umask(former)
+    modes = {path: os.stat(f"{directory}/{path}").st_mode & 0o777 for path in ("private", "sub", "sub/shared")}
+    assert modes == {"private": 0o600, "sub": 0o770, "sub/shared": 0o660}
+    assert os.listxattr(f"{directory}/sub/shared") == ["system.posix_acl_access"]
+
+
+def test_mv_copies_across_the_border_of_a_quota(fs, runs, here, name):
+    fs.pipe({f"{here}/tree/sub/file": b"data", f"{here}/single": b"one"})
+    fs.mkdir(f"{here}/team")
+    command("fs", "quota", "set", runs, "--dir", f"{name}/team", "--names", "4")
+    fs.mv(f"{here}/tree", f"{here}/team")
+    fs.mv(f"{here}/single", f"{here}/team/renamed")
+    assert fs.cat(fs.find(here)) == {f"{here}/team/tree/sub/file": b"data", f"{here}/team/renamed": b"one"}
+    fs.pipe(f"{here}/excess", b"kept")
+    with pytest.raises(OSError) as refusal:
+        fs.mv(f"{here}/excess", f"{here}/team")
+    assert refusal.value.errno == errno.EDQUOT and fs.cat(f"{here}/excess") == b"kept"

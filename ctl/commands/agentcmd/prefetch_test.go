@@ -37,7 +37,7 @@ func createHub(t *testing.T) {
 	model, err := w.Stat(ctx, "model", false)
 	must(t, err)
 	for name, target := range map[string]string{"weights": "../blobs/weights", "again": "weights", "dangling": "none", "outside": "/etc/passwd", "top": ".."} {
-		_, err = fs.Symlink(ctx, model.Inode, name, target, w.User.UID, 0)
+		_, err = fs.Symlink(ctx, model.Inode, name, target, node.Creator{UID: w.User.UID})
 		must(t, err)
 	}
 	_, err = cell.CreateSnapshots(ctx, "runs@monday")

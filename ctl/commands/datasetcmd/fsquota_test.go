@@ -85,3 +85,37 @@ func TestASubdirectoryIsNotReachedByALinkThatItsOwnerCannotFollow(t *testing.T) 
 		for path in direct above above/jobs indirect; do refuses 1 "link of user 61001" strake mount runs b --subdir $path; done
 		strake mount runs b --subdir own; test -d b/one`)
 }
+
+func TestADirectorysQuotaIsSetListedAndShownByDf(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	unmountAtEnd(t, "a")
+	unmountAtEnd(t, "b")
+	shell(t, refuses+`
+		export LC_ALL=C
+		strake fs create runs --size 64MiB; strake fs create kv --size 64MiB --cache; strake mount runs a
+		mkdir -p "a/teams/ml team/data"; head -c 1M /dev/zero | tee a/outside >"a/teams/ml team/data/old"
+		refuses 0 "it has 1.0 MiB and 2 names" strake fs quota set runs --dir "teams/ml team/" --bytes 4MiB
+		refuses 0 "bytes 4.0 MiB, names 9" strake fs quota set runs --dir "/teams/ml team" --names 9
+		strake mount runs b --subdir "teams/ml team"
+		space() { df -k --output=size,used,avail,itotal,iused "$1" | tail -1 | xargs; }
+		for dir in b b/data/old "a/teams/ml team"; do test "$(space "$dir")" = "4096 1024 3072 9 2"; done
+		test "$(space a/teams)" = "65536 2048 63488 20000000 5"
+		refuses 1 "cross-device" ln a/outside "a/teams/ml team/link"
+		mv a/outside "a/teams/ml team/moved"
+		refuses 1 "quota exceeded" dd if=/dev/zero of=b/large bs=1M count=3
+		refuses 0 '"name": "/teams/ml team"' strake fs quota ls runs -o json
+		refuses 0 '"kind": "directory"' strake fs quota ls ./b/data -o json
+
+		refuses 1 "cannot lie inside another" strake fs quota set runs --dir teams --bytes 1G
+		refuses 1 "cannot lie inside another" strake fs quota set runs --dir "teams/ml team/data" --bytes 1G
+		refuses 1 "without its mount point" strake fs quota set runs --dir $PWD/a/teams --bytes 1G
+		refuses 1 "not a directory" strake fs quota set runs --dir "teams/ml team/moved" --bytes 1G
+		refuses 1 "size of the file system" strake fs quota set runs --dir / --bytes 1G
+		refuses 1 "a cache has no quotas" strake fs quota set kv --dir / --bytes 1G
+		refuses 1 "no quota of its own" strake fs quota rm runs --dir teams
+		refuses 2 "exactly one" strake fs quota set runs --dir teams --user 1 --names 1
+		strake fs quota rm runs --dir "teams/ml team"
+		dd if=/dev/zero of=b/large bs=1M count=3; ln "a/teams/ml team/moved" a/link
+		refuses 0 "no quotas" strake fs quota ls runs; strake fs check runs`)
+}

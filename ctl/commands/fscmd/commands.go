@@ -83,8 +83,11 @@ func kind(fs client.FileSystemInfo) string {
 }
 
 func formatText(fs client.FileSystemInfo) string {
-	if fs.Format >= files.LinksFormat {
+	switch {
+	case fs.Format >= files.ACLFormat || fs.Format >= files.LinksFormat && fs.Cache:
 		return fmt.Sprint(fs.Format)
+	case fs.Format >= files.LinksFormat:
+		return fmt.Sprintf("%d, without ACLs or quotas on directories; see strake fs upgrade --help", fs.Format)
 	}
 	return fmt.Sprintf("%d, without hard links, pipes, sockets or extended attributes; see strake fs upgrade --help", fs.Format)
 }

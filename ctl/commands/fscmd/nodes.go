@@ -24,9 +24,11 @@ type shown struct {
 }
 
 type shownNode struct {
-	Owner        string   `json:"owner"`
-	Unresponsive bool     `json:"unresponsive"`
-	SharesLocks  bool     `json:"shares_locks"`  // if false, its programs' locks apply only on that node
+	Owner        string `json:"owner"`
+	Unresponsive bool   `json:"unresponsive"`
+	SharesLocks  bool   `json:"shares_locks"` // if false, its programs' locks apply only on that node
+	// Outdated says that it prevents the first ACL, and perhaps the first quota of a directory.
+	Outdated     bool     `json:"outdated"`
 	Writing      []string `json:"writing"`       // the first few paths that the node holds write locks on
 	WritingCount uint64   `json:"writing_count"` // total number of such paths
 }
@@ -56,7 +58,7 @@ func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo)
 	}
 	list := []shownNode{}
 	for _, n := range reply.Nodes {
-		one := shownNode{Owner: n.Owner, Unresponsive: n.Silent, SharesLocks: n.SharesLocks, Writing: []string{}, WritingCount: n.Locks}
+		one := shownNode{Owner: n.Owner, Unresponsive: n.Silent, SharesLocks: n.SharesLocks, Outdated: n.Lacks != 0 && !fs.Cache, Writing: []string{}, WritingCount: n.Locks}
 		for _, path := range n.Writing {
 			one.Writing = append(one.Writing, string(path))
 		}
@@ -71,6 +73,9 @@ func printNodes(w io.Writer, list []shownNode) {
 		state := "up"
 		if n.Unresponsive {
 			state = "unresponsive"
+		}
+		if n.Outdated {
+			state += ", without ACLs"
 		}
 		locks := "shared"
 		if !n.SharesLocks {

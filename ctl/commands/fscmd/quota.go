@@ -17,14 +17,18 @@ import (
 	"strake/proto/filespb"
 )
 
-const quotaSetHelp = `Limit the bytes and the names of the files that a user or a group owns. It takes effect within
-two seconds. Beyond a quota, writes and new names fail with EDQUOT.
+const quotaSetHelp = `Limit the bytes and the names of the files that a user or a group owns, or of all that is below a
+directory. It takes effect within two seconds. Beyond a quota, writes and new names fail with EDQUOT.
 
 The default applies to each user but root, for each limit that the user's own quota leaves out.
-A limit of 0 is none, which exempts a user from the default. A limit that is not given stays as it is.`
+A limit of 0 is none, which exempts a user from the default. A limit that is not given stays as it is.
+
+The path of --dir begins at the top of the file system, not at a mount point. The directory may be in
+use, and the command waits until its files are counted. It must not lie inside or above another directory
+with a quota. Names cannot be renamed or linked into or out of it, so mv copies them.`
 
 func (a *app) quotaCommand() *cobra.Command {
-	return cli.Group("quota", "limit the space of a file system's users and groups", a.quotaSetCommand(), a.quotaListCommand(), a.quotaRemoveCommand())
+	return cli.Group("quota", "limit the space of a file system's users, groups and directories", a.quotaSetCommand(), a.quotaListCommand(), a.quotaRemoveCommand())
 }
 
 func accountText(a quota.Account) string {
@@ -39,8 +43,9 @@ func (a *app) quotaSetCommand() *cobra.Command {
 	var bytes byteLimit
 	var count nameLimit
 	c := &cobra.Command{
-		Use: "set NAME", Short: "set the quota of a user or a group, or the default for users", Long: quotaSetHelp, Args: oneFileSystem,
-		Example: "  strake fs quota set home --default --bytes 100GiB --names 1000000\n  strake fs quota set home --user ada --bytes 2TiB",
+		Use: "set NAME", Short: "set the quota of a user, a group or a directory, or the default for users", Long: quotaSetHelp, Args: oneFileSystem,
+		Example: "  strake fs quota set home --default --bytes 100GiB --names 1000000\n  strake fs quota set home --user ada --bytes 2TiB\n" +
+			"  strake fs quota set projects --dir /vision --bytes 50TiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, err := whose.account(cmd.Context())
 			if err != nil {
@@ -57,7 +62,7 @@ func (a *app) quotaSetCommand() *cobra.Command {
 				return cli.Usagef("give --bytes, --names or both")
 			}
 			return a.WithVolume(cmd.Context(), "set a quota of", args[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.changeQuota(ctx, cell, args[0], q)
+				return a.changeQuota(ctx, cell, args[0], whose, q)
 			})
 		},
 	}
@@ -71,14 +76,14 @@ func (a *app) quotaRemoveCommand() *cobra.Command {
 	var whose accountFlags
 	c := &cobra.Command{
 		Use: "rm NAME", Short: "remove a quota; the default then applies to its user", Args: oneFileSystem,
-		Example: "  strake fs quota rm home --user ada",
+		Example: "  strake fs quota rm home --user ada\n  strake fs quota rm projects --dir /vision",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, err := whose.account(cmd.Context())
 			if err != nil {
 				return err
 			}
 			return a.WithVolume(cmd.Context(), "remove a quota of", args[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.changeQuota(ctx, cell, args[0], &filespb.Quota{Account: account.Message()})
+				return a.changeQuota(ctx, cell, args[0], whose, &filespb.Quota{Account: account.Message()})
 			})
 		},
 	}
@@ -88,10 +93,13 @@ func (a *app) quotaRemoveCommand() *cobra.Command {
 
 // changeQuota sets the limits of a quota, or removes the quota if q has no limits. It prints the limits
 // that apply afterwards.
-func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q *filespb.Quota) error {
+func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, whose accountFlags, q *filespb.Quota) error {
 	fs, err := cell.FileSystem(ctx, name)
 	if err != nil {
 		return err
+	}
+	if dirs := whose.dirs.accountNames; len(dirs) > 0 {
+		return a.changeDirectoryQuota(ctx, cell, fs, dirs[0], q)
 	}
 	leader, account := cell.Internal().Files().Meta(), quota.AccountOf(q.Account)
 	removes, op := q.Bytes == nil && q.Names == nil, "change the quotas of "+fs.Name

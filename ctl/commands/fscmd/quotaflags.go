@@ -14,23 +14,27 @@ import (
 	"strake/proto/filespb"
 )
 
-// accountFlags select the user or group whose quota a command changes.
+// accountFlags select the user, group or directory whose quota a command changes.
 type accountFlags struct {
 	users, groups accountNames
+	dirs          directoryPaths
 	isDefault     bool
 }
 
 func (f *accountFlags) addTo(c *cobra.Command) {
 	c.Flags().Var(&f.users, "user", "a user's name or ID")
 	c.Flags().Var(&f.groups, "group", "a group's name or ID")
+	c.Flags().Var(&f.dirs, "dir", "a directory's path from the top of the file system")
 	c.Flags().BoolVar(&f.isDefault, "default", false, "the default for each user")
 }
 
 func (f accountFlags) account(ctx context.Context) (a quota.Account, err error) {
-	switch named := len(f.users) + len(f.groups); {
+	switch named := len(f.users) + len(f.groups) + len(f.dirs.accountNames); {
 	case f.isDefault && named == 0:
 	case f.isDefault || named != 1:
-		err = cli.Usagef("give exactly one of --user, --group and --default")
+		err = cli.Usagef("give exactly one of --user, --group, --dir and --default")
+	case len(f.dirs.accountNames) == 1:
+		a.Kind = filespb.Account_DIRECTORY
 	case len(f.users) == 1:
 		a.Kind = filespb.Account_USER
 		a.ID, err = idOf(ctx, a.KindName(), f.users[0])
@@ -56,6 +60,12 @@ func (n *accountNames) String() string { return strings.Join(*n, ",") }
 
 // Type implements pflag.Value.
 func (n *accountNames) Type() string { return "name" }
+
+// directoryPaths is accountNames for paths.
+type directoryPaths struct{ accountNames }
+
+// Type implements pflag.Value.
+func (*directoryPaths) Type() string { return "path" }
 
 // byteLimit is a size flag that rejects a nonzero value that would round to 0, because 0 means no limit.
 type byteLimit struct{ cli.Size }

@@ -21,15 +21,18 @@ import (
 	"strake/proto/filespb"
 )
 
-const quotaListHelp = `List the quotas of a file system, and what each user and group under one takes.
+const quotaListHelp = `List the quotas of a file system, and what each user, group and directory under one takes.
 
 With the path of a mounted directory, which begins with / or a dot, it shows your own usage and
-quotas. That needs no credentials.`
+quotas, and the quota that counts that directory. That needs no credentials.`
 
 // listedQuota is a row of strake fs quota ls.
 type listedQuota struct {
 	quota.Shown
-	Name string `json:"name"` // empty unless this machine's /etc/passwd or /etc/group has it
+	// Name is a directory's path, or what this machine's /etc/passwd or /etc/group has. It may be empty.
+	Name string `json:"name"`
+	// Counting says that the usage of a directory still lacks some of the files that were there before its quota.
+	Counting bool `json:"counting,omitempty"`
 }
 
 func (a *app) quotaListCommand() *cobra.Command {
@@ -42,7 +45,7 @@ func (a *app) quotaListCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.printQuotas(list, true)
+				return a.printQuotas(named(list), true)
 			}
 			return a.WithVolume(cmd.Context(), "list the quotas of", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.listQuotas(ctx, cell, args[0])
@@ -94,24 +97,36 @@ func (a *app) listQuotas(ctx context.Context, cell *client.Cell, name string) er
 			list = append(list, shown)
 		}
 	}
-	return a.printQuotas(list, reply != nil && !reply.More)
+	directories, answered := directoryQuotas(ctx, cell, fs)
+	if !answered {
+		a.Status("the quotas of directories are not listed, because the name server does not answer; see `strake fs show " + fs.Name + "`")
+	}
+	return a.printQuotas(append(named(list), directories...), answered && reply != nil && !reply.More)
 }
 
-func (a *app) printQuotas(list []quota.Shown, usageKnown bool) error {
-	listed := []listedQuota{}
+func named(list []quota.Shown) (listed []listedQuota) {
+	for _, q := range list {
+		listed = append(listed, listedQuota{Shown: q, Name: nameOf(q.Kind, q.ID)})
+	}
+	return listed
+}
+
+func (a *app) printQuotas(list []listedQuota, usageKnown bool) error {
 	var rows [][]string
 	for _, q := range list {
-		name, id, used, count := nameOf(q.Kind, q.ID), fmt.Sprint(q.ID), sizeText(q.UsedBytes), fmt.Sprint(q.Names)
-		if q.Kind == "default" {
+		name, id, used, count := cli.Printable(q.Name), fmt.Sprint(q.ID), sizeText(q.UsedBytes), fmt.Sprint(q.Names)
+		if q.Kind == "default" || q.Kind == "directory" {
 			id = "-"
+		}
+		if q.Counting {
+			used, count = "over "+used, "over "+count
 		}
 		if q.Kind == "default" || !usageKnown {
 			used, count = "-", "-"
 		}
-		listed = append(listed, listedQuota{q, name})
 		rows = append(rows, []string{q.Kind, id, cmp.Or(name, "-"), used, bytesLimitText(q.QuotaBytes), count, namesLimitText(q.QuotaNames)})
 	}
-	return a.Print(map[string]any{"quotas": listed, "usage_known": usageKnown}, func(w io.Writer) {
+	return a.Print(map[string]any{"quotas": cli.OrEmpty(list), "usage_known": usageKnown}, func(w io.Writer) {
 		if len(rows) == 0 {
 			fmt.Fprintln(w, "no quotas; set one: strake fs quota set NAME --default --bytes 100GiB")
 			return

@@ -61,7 +61,7 @@ func (d *Disaster) save(fs *node.FS, prefix string) (name string, err error) {
 		data[i] = byte(d.Rand.Uint32())
 	}
 	d.content[name] = data
-	h, err := fs.CreateFile(background, files.RootInode, name, 0o644, 0, 0)
+	h, err := fs.CreateFile(background, files.RootInode, name, 0o644, node.Creator{})
 	if err != nil {
 		return name, err
 	}
@@ -205,7 +205,7 @@ func (d *Disaster) CheckSalvage(cell *simclient.Client) {
 		case damaged && whole > 0:
 			d.Rare("files salvaged from a damaged index")
 		}
-		if _, err := fs.Mkdir(background, files.RootInode, "new", 0, 0, 0); err != syscall.EROFS {
+		if _, err := fs.Mkdir(background, files.RootInode, "new", 0, node.Creator{}); err != syscall.EROFS {
 			d.Fail("F-salvage: a change of %q gives %v", snapshot, err)
 		}
 		_ = fs.Close(background) // it was only read

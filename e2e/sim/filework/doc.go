@@ -17,6 +17,8 @@
 //	            So no update is lost, not even to a node that has lost its lock during a pause.
 //	F-job       A job that prints to its own file gets no error, except a sync that is refused for lack
 //	            of space. The file has each line exactly once, even if the node's process is killed.
+//	F-acl       A lookup finds a directory's ACLs as the last change has left them, each with its mode, and so does inheritance.
+//	F-quota     No rename crosses the border of a directory's quota. In the end, the quota counts exactly the names below it.
 //	F-idle      A node that stays up after its work does not withhold any lock or write lease from another node.
 //	F-snapshot  A snapshot has whole versions as of its creation, and never changes.
 //	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.

@@ -24,6 +24,8 @@ const (
 type Model struct {
 	*des.Loop
 	Cache bool
+	// Teams says that the nodes upgrade the file system, and use ACLs and a directory's quota.
+	Teams bool
 	// Scarce says that the cell or the quota may be too full for a new name.
 	Scarce bool
 	Ops    int // operations that nodes have begun
@@ -44,6 +46,7 @@ type Model struct {
 	calls       []porcupine.Operation
 	snapshots   []*snapshot
 	watchedDirs []*watchedDir
+	team        team
 
 	records   [sharedFiles][]*record // the records of the log file and of the slot file
 	owners    uint64                 // counts the owners of locks

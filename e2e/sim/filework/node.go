@@ -84,6 +84,9 @@ func (m *Model) Run(machine int, cell *simclient.Client) {
 		cell.Go(p.changeWatchedDirs)
 		cell.Go(p.pollWatchedDirs)
 	}
+	if m.Teams {
+		cell.Go(p.useTeam)
+	}
 	cell.Go(p.work)
 	p.work()
 }
@@ -184,7 +187,7 @@ func readAll(h *node.Handle) ([]byte, error) {
 // that file.
 func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, err error) {
 	end := p.begin(nameCall{op: create, name: name})
-	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {
+	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, node.Creator{}); err == nil {
 		a, _ := h.Attr()
 		end(a.Inode, nil)
 		if p.writing[a.Inode] { // the other task has found it before this one has run
@@ -302,6 +305,9 @@ func (m *Model) Finish(cell *simclient.Client, write bool) {
 	}
 	p.checkIndex()
 	p.checkJobs()
+	if p.Teams {
+		p.checkTeam()
+	}
 	for _, s := range p.snapshots {
 		p.readSnapshot(s)
 		if err := cell.RemoveSnapshot(Name, s.name); err != nil && errs.KindOf(err) != errs.NotFound {

@@ -57,7 +57,7 @@ func (p *program) openShared(f sharedFile, write bool) (*node.Handle, error) {
 func (p *program) openOrCreate(name string, write bool) (*node.Handle, error) {
 	found, err := p.fs.Lookup(background, files.RootInode, name)
 	if err == syscall.ENOENT && write {
-		return p.fs.CreateFile(background, files.RootInode, name, 0o644, 0, 0)
+		return p.fs.CreateFile(background, files.RootInode, name, 0o644, node.Creator{})
 	}
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/files"
+	"strake/files/node"
 )
 
 // This file tests the nodes' caches of names (F-cached in doc.go). The rest of the workload changes its
@@ -28,19 +29,19 @@ type watchedDir struct {
 // changeWatchedDirs ignores errors, which are expected under faults.
 func (p *program) changeWatchedDirs() {
 	for p.pause(5 * time.Second); !p.Resting; p.pause(10 * time.Second) {
-		_, _ = p.fs.Mkdir(background, files.RootInode, watchedParentName, 0o755, 0, 0)
+		_, _ = p.fs.Mkdir(background, files.RootInode, watchedParentName, 0o755, node.Creator{})
 		parent, err := p.fs.Lookup(background, files.RootInode, watchedParentName)
 		if err != nil {
 			continue
 		}
-		dir, err := p.fs.Mkdir(background, parent.Inode, strconv.FormatInt(p.tick(), 10), 0o755, 0, 0)
+		dir, err := p.fs.Mkdir(background, parent.Inode, strconv.FormatInt(p.tick(), 10), 0o755, node.Creator{})
 		if err != nil {
 			continue
 		}
 		n := &watchedDir{dir: dir.Inode}
 		p.watchedDirs = append(p.watchedDirs, n)
 		p.pause(2 * time.Second)
-		_, err = p.fs.Mkdir(background, n.dir, newEntryName, 0o755, 0, 0)
+		_, err = p.fs.Mkdir(background, n.dir, newEntryName, 0o755, node.Creator{})
 		n.known = n.known || err == nil
 	}
 }

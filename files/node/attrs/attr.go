@@ -4,6 +4,8 @@ import (
 	"syscall"
 
 	"strake/files"
+	"strake/files/acl"
+	"strake/files/quota"
 	"strake/proto/filespb"
 )
 
@@ -19,8 +21,18 @@ type Attr struct {
 	Version             files.Clock // changes with each commit
 	ExtraLinks          uint32      // the number of its names, minus one
 	HasXattrs           bool
+	// AccessACL lacks the rights that the mode has: see package acl.
+	AccessACL, DefaultACL acl.ACL
+	Project               files.Project
 	// Target is the target of a symbolic link. Only Lookup sets it.
 	Target string
+}
+
+// Creator describes the process that creates an inode.
+type Creator struct {
+	UID, GID uint32
+	// Umask has the rights to leave out, unless the directory has a default ACL.
+	Umask uint32
 }
 
 // Of converts the attributes in a reply.
@@ -39,13 +51,33 @@ func Of(a *filespb.Attr) Attr {
 
 		ExtraLinks: a.ExtraLinks,
 		HasXattrs:  a.HasXattrs,
+		AccessACL:  acl.ACL(a.AccessAcl),
+		DefaultACL: acl.ACL(a.DefaultAcl),
+		Project:    files.Project(a.Project),
 	}
+}
+
+// Owners returns the accounts that a file is charged to.
+func (a Attr) Owners() quota.Owners { return quota.Owners{UID: a.UID, GID: a.GID, Project: a.Project} }
+
+// Protection returns what decides the rights to the inode.
+func (a Attr) Protection() acl.Protection {
+	return acl.Protection{Mode: a.Mode, UID: a.UID, GID: a.GID, ACL: a.AccessACL}
 }
 
 // With returns the attributes after a request has set some of them.
 func (a Attr) With(r *filespb.SetAttr) Attr {
+	if r.AccessAcl != nil {
+		a.Mode, a.AccessACL = acl.ACL(r.AccessAcl).Apply(a.Mode)
+	}
+	if r.DefaultAcl != nil {
+		a.DefaultACL = acl.ACL(r.DefaultAcl)
+	}
 	if r.Mode != nil {
 		a.Mode = a.Mode&syscall.S_IFMT | *r.Mode&PermissionBits
+	}
+	if r.ClearSetgid {
+		a.Mode &^= syscall.S_ISGID
 	}
 	set(&a.UID, r.Uid)
 	set(&a.GID, r.Gid)

@@ -107,7 +107,7 @@ func (c *Conn) sessionFor(ctx context.Context, r *filespb.Request, only files.Se
 func changesFiles(r *filespb.Request) bool {
 	switch r.Op.(type) {
 	case *filespb.Request_Create, *filespb.Request_Link, *filespb.Request_Remove, *filespb.Request_Rename,
-		*filespb.Request_SetAttr, *filespb.Request_SetXattr:
+		*filespb.Request_SetAttr, *filespb.Request_SetXattr, *filespb.Request_SetDirectoryQuota:
 		return true
 	}
 	return r.GetOpen().GetWrite()

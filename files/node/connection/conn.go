@@ -22,6 +22,8 @@ type Config struct {
 	Cell  files.Cell
 	Name  layout.VolumeName
 	Owner string // names the node in messages
+	// Features are those that the node honors.
+	Features files.Features
 	// RecordSession gets each session, so that the next process can end it after a crash.
 	RecordSession func(files.Session)
 	// Lost is called under mu when a session has ended.
@@ -62,6 +64,8 @@ type Conn struct {
 
 	cache namecache.Cache
 	usage Usage // as of the newest reply
+	// balances has the last balance of each directory's quota that DirectoryBalance has returned.
+	balances map[files.Project]*filespb.Balance
 }
 
 // New returns a Conn that has no session yet.
@@ -72,14 +76,16 @@ func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
 		slots:      task.NewSemaphore(cfg.RT, files.Slots),
 		mu:         mu,
 		cache:      namecache.Cache{Without: cfg.Without, Evicts: info.Cache},
+		balances:   map[files.Project]*filespb.Balance{},
 		marks:      map[files.Clock]int{},
 	}
 	for slot := range uint32(files.Slots) {
 		c.freeSlots = append(c.freeSlots, slot)
 	}
 	c.server = newNameClient(nameClientConfig{
-		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: c.wasServed, Gone: c.noteGone,
+		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Features: cfg.Features, Served: c.wasServed, Gone: c.noteGone,
 	}, info.Server)
+	c.server.learnFormat(info.Format)
 	return c
 }
 

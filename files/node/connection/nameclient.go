@@ -40,6 +40,8 @@ type nameClientConfig struct {
 	Cell files.Cell
 	Name layout.VolumeName
 	ID   uint64 // of the index volume
+	// Features are those that the node honors.
+	Features files.Features
 	// Served reports whether the node has ever had a reply.
 	Served func() bool
 	// Gone is called when the file system has been removed. All later requests fail with that error.
@@ -52,6 +54,9 @@ type nameClient struct {
 	// server is the name server that the leader last reported, or nil if there is none yet.
 	server atomic.Pointer[filespb.NameServer]
 	gone   atomic.Pointer[error]
+	// proven is the last server whose reply has shown that it knows Request.Features, and allowsFeatures says that all do.
+	proven         atomic.Pointer[filespb.NameServer]
+	allowsFeatures atomic.Bool
 }
 
 // newNameClient returns a nameClient that begins with a name server, which may be nil.
@@ -115,9 +120,21 @@ func (c *nameClient) attempt(ctx context.Context, server *filespb.NameServer, r 
 	if server == nil {
 		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
 	}
-	return c.cfg.Cell.Call(ctx, server.Address, &filespb.Request{
-		FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Cache: r.Cache, Op: r.Op, ChecksQuotas: true,
-	})
+	sent := &filespb.Request{
+		FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Cache: r.Cache, Op: r.Op,
+		ChecksQuotas: true, Features: uint32(c.cfg.Features),
+	}
+	if !c.knowsFeatures(server) {
+		if err := withoutFeatures(sent); err != nil {
+			return nil, err
+		}
+	}
+	reply, err := c.cfg.Cell.Call(ctx, server.Address, sent)
+	if reply.GetFormat() != 0 {
+		c.proven.Store(server)
+		c.learnFormat(reply.Format)
+	}
+	return reply, err
 }
 
 // locate asks the leader for the name server. If the leader does not answer, the last known server is kept.
@@ -138,6 +155,7 @@ func (c *nameClient) locate(ctx context.Context) error {
 	if info.IndexDamage != "" && neverServed {
 		return files.IndexDamaged(c.cfg.Name.String(), errors.New(info.IndexDamage))
 	}
+	c.learnFormat(info.Format)
 	if info.Server != nil {
 		c.server.Store(info.Server)
 	}

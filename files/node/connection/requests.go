@@ -36,7 +36,8 @@ func LockRequest(inode files.Inode, since files.Clock, truncate bool) *filespb.R
 }
 
 // CreateRequest asks for a new inode of a kind, with the permissions in mode.
-func CreateRequest(dir files.Inode, name string, kind, mode, uid, gid uint32) *filespb.Request {
-	create := &filespb.Create{Dir: uint64(dir), Name: []byte(name), Mode: kind | mode&attrs.PermissionBits, Uid: uid, Gid: gid}
+func CreateRequest(dir files.Inode, name string, kind, mode uint32, by attrs.Creator) *filespb.Request {
+	masked := mode & by.Umask & 0o777
+	create := &filespb.Create{Dir: uint64(dir), Name: []byte(name), Mode: kind | mode&attrs.PermissionBits&^masked, Uid: by.UID, Gid: by.GID, Umask: masked}
 	return &filespb.Request{Op: &filespb.Request_Create{Create: create}}
 }

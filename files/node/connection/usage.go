@@ -38,3 +38,24 @@ func (c *Conn) Usage(ctx context.Context) (u Usage, err error) {
 	_, err = c.callServer(ctx, GetAttrRequest(files.RootInode), func(reply *filespb.Reply) { u = usageOf(reply) })
 	return u, err
 }
+
+// DirectoryBalance renews the usage. It returns the balance of the quota that counts an inode or what is below it, or nil
+// if there is none.
+func (c *Conn) DirectoryBalance(ctx context.Context, inode files.Inode) (balance *filespb.Balance, err error) {
+	_, err = c.callServer(ctx, GetAttrRequest(inode), func(reply *filespb.Reply) {
+		id := files.Project(reply.Attr.Project)
+		delete(c.balances, id)
+		if len(reply.Balances) > 0 {
+			balance = reply.Balances[0]
+			c.balances[id] = balance
+		}
+	})
+	return balance, err
+}
+
+// LastDirectoryBalance returns what DirectoryBalance has last returned for a project.
+func (c *Conn) LastDirectoryBalance(id files.Project) *filespb.Balance {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.balances[id]
+}

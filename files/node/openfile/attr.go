@@ -40,7 +40,8 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 	// Any node can change these without a commit.
 	f.attr.Mode, f.attr.UID, f.attr.GID = a.Mode, a.UID, a.GID
 	f.attr.Atime, f.attr.Mtime, f.attr.Ctime = a.Atime, a.Mtime, a.Ctime
-	f.attr.ExtraLinks, f.attr.HasXattrs = a.ExtraLinks, a.HasXattrs
+	f.attr.ExtraLinks, f.attr.HasXattrs, f.attr.Project = a.ExtraLinks, a.HasXattrs, a.Project
+	f.attr.AccessACL, f.attr.DefaultACL = a.AccessACL, a.DefaultACL
 	return a
 }
 

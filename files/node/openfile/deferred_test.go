@@ -98,7 +98,7 @@ func TestADeferredModeDoesNotUndoALaterOneFromAnotherNode(t *testing.T) {
 func TestNothingIsDeferredOnceADescriptorIsClosed(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		fs, other := openNode(t, cell), openNode(t, cell)
-		h, err := fs.CreateFile(t.Context(), files.RootInode, "empty", syscall.S_IRUSR, 0, 0)
+		h, err := fs.CreateFile(t.Context(), files.RootInode, "empty", syscall.S_IRUSR, node.Creator{})
 		must(t, err)
 		must(t, h.Flush(t.Context()))
 		setOn(t, fs, h, &filespb.SetAttr{Mode: new(uint32(0o644))})

@@ -72,7 +72,7 @@ func openNode(t *testing.T, cell *filestest.Cell) *node.FS {
 // create returns a new file that is open for writing, and has some content that is not committed.
 func create(t *testing.T, fs *node.FS, name, content string) *node.Handle {
 	t.Helper()
-	h, err := fs.CreateFile(t.Context(), files.RootInode, name, 0o644, 0, 0)
+	h, err := fs.CreateFile(t.Context(), files.RootInode, name, 0o644, node.Creator{})
 	must(t, err)
 	_, err = h.WriteAt(t.Context(), []byte(content), 0)
 	must(t, err)

@@ -253,7 +253,7 @@ func TestTheSizeRefusesNoCommitButThenAllThatIsNew(t *testing.T) {
 		must(t, h.Sync(ctx))
 		sees(t, other, "log", []byte("a line"))
 		_, writeErr := h.WriteAt(ctx, []byte("x"), files.BlockSize)
-		_, mkdirErr := fs.Mkdir(ctx, files.RootInode, "d", 0o755, 0, 0)
+		_, mkdirErr := fs.Mkdir(ctx, files.RootInode, "d", 0o755, node.Creator{})
 		for i, err := range []error{writeErr, mkdirErr, h.Truncate(ctx, 1<<20)} {
 			if err != syscall.ENOSPC {
 				t.Errorf("call %d returns %v", i, err)

@@ -179,16 +179,16 @@ func (t *Table) adopt(reply *filespb.Reply) *Handle {
 
 // CreateFile creates a regular file and opens it for writing. In a cache it fails with EBUSY if the name belongs
 // to a file that is hidden because another node is writing it.
-func (t *Table) CreateFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error) {
-	h, _, err := t.createFile(ctx, dir, name, mode, uid, gid)
+func (t *Table) CreateFile(ctx context.Context, dir files.Inode, name string, mode uint32, by attrs.Creator) (*Handle, error) {
+	h, _, err := t.createFile(ctx, dir, name, mode, by)
 	return h, err
 }
 
 // CreateFileWhenFree is like CreateFile, but waits for the writer of a hidden file, as long as Open would.
-func (t *Table) CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error) {
+func (t *Table) CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode uint32, by attrs.Creator) (*Handle, error) {
 	wait := t.Conn.LockWaiter()
 	for {
-		h, holder, err := t.createFile(ctx, dir, name, mode, uid, gid)
+		h, holder, err := t.createFile(ctx, dir, name, mode, by)
 		if err != syscall.EBUSY {
 			return h, err
 		}
@@ -198,11 +198,11 @@ func (t *Table) CreateFileWhenFree(ctx context.Context, dir files.Inode, name st
 	}
 }
 
-func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (h *Handle, holder *filespb.LockHolder, err error) {
+func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mode uint32, by attrs.Creator) (h *Handle, holder *filespb.LockHolder, err error) {
 	if err := t.checkOpenFiles(); err != nil {
 		return nil, nil, err
 	}
-	r := connection.CreateRequest(dir, name, syscall.S_IFREG, mode, uid, gid)
+	r := connection.CreateRequest(dir, name, syscall.S_IFREG, mode, by)
 	t.countCreation(1)
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {

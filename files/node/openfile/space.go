@@ -15,7 +15,7 @@ import (
 
 // One rule applies at every kind of full: a write that would not fit fails, and a write that has succeeded is
 // committed, if necessary from a margin (invariant F14 of package files). This file applies the file system's
-// limits and the quotas of users and groups, and room.go those of the cell and the tenant. Package quota describes the reports.
+// limits and the quotas of users, groups and directories, and room.go those of the cell and the tenant. Package quota describes the reports.
 
 // reportedShare says when a node without quotas reports its growth: once that is more than this fraction of the free space.
 const reportedShare = 64
@@ -68,7 +68,7 @@ func (f *file) overdraw(from, to uint64) {
 	blocks := f.blocksAdded(from, to)
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	f.table.allowance.Take(quota.OwnersOf(f.attr.UID, f.attr.GID), blocks)
+	f.table.allowance.Take(f.attr.Owners(), blocks)
 }
 
 // checkLimits fails if a write that ends at an offset would make the file or the index too large.
@@ -150,12 +150,12 @@ func (f *file) fits(blocks int64) bool {
 	return used+blocks <= int64(u.Blocks)
 }
 
-// chargeOwners fails with EDQUOT unless the file's user and group have room for more blocks. For no blocks, it fails if
+// chargeOwners fails with EDQUOT unless the file's user, group and directory have room for more blocks. For no blocks, it fails if
 // one of them is over the quota.
 func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	t := f.table
 	t.mu.Lock()
-	owners, charged := quota.OwnersOf(f.attr.UID, f.attr.GID), blocks
+	owners, charged := f.attr.Owners(), blocks
 	if !f.removed() { // What a truncation has freed counts as used until the commit, but this file may reuse it meanwhile.
 		charged += min(0, f.growth)
 	}
@@ -173,7 +173,7 @@ func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	if allowed {
 		return nil
 	}
-	err := t.report(ctx, owners[:], func([]*filespb.Balance) { allowed = take() })
+	err := t.report(ctx, owners.Accounts(), func([]*filespb.Balance) { allowed = take() })
 	if err == nil && !allowed {
 		return syscall.EDQUOT
 	}
@@ -264,7 +264,7 @@ func (t *Table) growthReport(wanted []quota.Account) *filespb.ReportGrowth {
 		// The report restarts the allowance's count, so it must include the blocks of a write that has just been admitted.
 		if a, growth := f.attr, f.growth+f.admitted; !t.IsCache && (f.keepsRemovedBlocks() || growth > 0 && growthMatters) {
 			r.Files = append(r.Files, &filespb.Growth{Inode: uint64(f.inode), Version: uint64(a.Version), Uid: a.UID, Gid: a.GID,
-				Blocks: a.Blocks + uint64(f.admitted), Added: uint64(max(0, growth))})
+				Project: uint32(a.Project), Blocks: a.Blocks + uint64(f.admitted), Added: uint64(max(0, growth))})
 		}
 	}
 	t.hasReported = t.hasReported || len(r.Files) > 0

@@ -62,7 +62,7 @@ func openSmallNode(t *testing.T, cell *filestest.Cell, log *bytes.Buffer) *node.
 
 func createFor(t *testing.T, fs *node.FS, uid uint32, n int) (list []*node.Handle) {
 	for i := range n {
-		h, err := fs.CreateFile(t.Context(), files.RootInode, fmt.Sprint(uid, "-", i), 0o644, uid, uid)
+		h, err := fs.CreateFile(t.Context(), files.RootInode, fmt.Sprint(uid, "-", i), 0o644, node.Creator{UID: uid, GID: uid})
 		must(t, err)
 		h.SetUser(uid)
 		list = append(list, h)

@@ -18,8 +18,8 @@ import (
 // Open holds the parameters of fs.open.
 type Open struct {
 	Path
+	NewMode
 	Access   string `json:"access"` // as in Python's open, without the b
-	Mode     uint32 `json:"mode"`
 	ExpectID string `json:"expect_id"`
 }
 
@@ -52,7 +52,8 @@ func (p *Pool) Open(ctx context.Context, c Caller, r Open) (f *File, err error) 
 		if err := s.fs.CheckUser(c.User.UID); err != nil {
 			return err
 		}
-		h, err := w.Open(ctx, string(r.Path.Path), flags, r.Mode)
+		mode := r.apply(&w)
+		h, err := w.Open(ctx, string(r.Path.Path), flags, mode)
 		if err != nil {
 			return err
 		}

@@ -64,6 +64,9 @@ func (r refusal) Errno() int    { return int(r.errno) }
 
 // typed gives an error of package node its kind and its operation.
 func typed(err error, op string) error {
+	if err == paths.ErrCrossesQuota {
+		return refusal{errs.New(errs.InvalidArgument, op, "%v", err).WithHint("copy it, and remove the original"), syscall.EXDEV}
+	}
 	errno, bare := err.(syscall.Errno)
 	if !bare {
 		return errs.Wrap(err, "%s", op)
@@ -75,7 +78,7 @@ func typed(err error, op string) error {
 	case syscall.ENOSPC:
 		e.Hint = "remove files, or raise the size with `strake fs set`"
 	case syscall.EDQUOT:
-		e.Hint = "remove files, or raise the owner's quota with `strake fs quota set`"
+		e.Hint = "remove files, or raise the quota of the owner or the directory with `strake fs quota set`"
 	case syscall.EBUSY:
 		e.Hint = "a file is written by one node at a time; the agent's log names the other"
 	case syscall.ENFILE:
@@ -130,12 +133,28 @@ func (p *Pool) ReadDir(ctx context.Context, c Caller, r ReadDir) (page Page, err
 // Mkdir holds the parameters of fs.mkdir.
 type Mkdir struct {
 	Path
+	NewMode
+}
+
+// NewMode is the mode of a new file or directory.
+type NewMode struct {
 	Mode uint32 `json:"mode"`
+	// Umask has the bits that the program's umask has removed from Mode. A default ACL applies in its place.
+	Umask uint32 `json:"umask"`
+}
+
+// apply gives a walker the umask, and returns the mode that the program has asked for.
+func (m NewMode) apply(w *paths.Walker) uint32 {
+	w.User.Umask = m.Umask & 0o777 &^ m.Mode
+	return m.Mode | w.User.Umask
 }
 
 // Mkdir creates a directory.
 func (p *Pool) Mkdir(ctx context.Context, c Caller, r Mkdir) (struct{}, error) {
-	return struct{}{}, p.walk(ctx, c, "create directory", r.Path, func(_ *shared, w paths.Walker) error { return w.Mkdir(ctx, string(r.Path.Path), r.Mode) })
+	return struct{}{}, p.walk(ctx, c, "create directory", r.Path, func(_ *shared, w paths.Walker) error {
+		mode := r.apply(&w)
+		return w.Mkdir(ctx, string(r.Path.Path), mode)
+	})
 }
 
 // Remove removes a file, a link or an empty directory.

@@ -66,7 +66,9 @@ func (u *Updater) correct(p *pipeline.Pipeline, it item, result *names.View, loc
 		return errDiffers(it)
 	}
 	wanted, present := xattrs(u.From, a), xattrs(result, local)
-	if slices.EqualFunc(wanted, present, sameXattr) && local.Mode == a.Mode && local.Uid == a.Uid && local.Gid == a.Gid && local.Mtime == a.Mtime && local.Atime == a.Atime {
+	sameACLs := bytes.Equal(local.AccessAcl, a.AccessAcl) && bytes.Equal(local.DefaultAcl, a.DefaultAcl)
+	sameRights := sameACLs && local.Mode == a.Mode && local.Uid == a.Uid && local.Gid == a.Gid
+	if sameRights && slices.EqualFunc(wanted, present, sameXattr) && local.Mtime == a.Mtime && local.Atime == a.Atime {
 		return nil
 	}
 	return p.Go(func(ctx context.Context, _ []byte) error {

@@ -15,6 +15,8 @@ import (
 func kindOf(a *filespb.Attr) uint32    { return a.GetMode() & syscall.S_IFMT }
 func isDirectory(a *filespb.Attr) bool { return kindOf(a) == syscall.S_IFDIR }
 
+func hasACLs(index *names.View) bool { return index.Features()&files.ACLs != 0 }
+
 // entries lists a directory in the order of creation, which is mostly that of the data.
 func entries(index *names.View, dir uint64) (list []*filespb.Entry) {
 	for request := (&filespb.List{Dir: dir, Attributes: true}); ; request.After = list[len(list)-1].Name {

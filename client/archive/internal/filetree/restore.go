@@ -34,6 +34,9 @@ type Restorer struct {
 	// Salvage leaves out the files whose data is corrupt, instead of failing.
 	Salvage bool
 
+	// setsACLs says that either side has ACLs, so that each inode must be given its own, or lose those that it has inherited.
+	setsACLs bool
+
 	mu   sync.Mutex
 	lost []string // guarded by mu
 }
@@ -49,9 +52,14 @@ type item struct {
 // all entries exist, before it sets the attributes of the directories.
 func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string, _ error) {
 	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
+	top, err := r.To.Top(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r.setsACLs = hasACLs(r.From) || top.AccessACL != "" || top.DefaultACL != ""
 	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // in this list, dir is the directory's own new inode
 	links := hardLinks{first: map[uint64]item{}}
-	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
+	err = pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		for i := 0; i < len(dirs); i++ {
 			for _, e := range entries(r.From, dirs[i].attr.Inode) {
 				it := item{dirs[i].dir, string(e.Name), dirs[i].path + "/" + string(e.Name), e.Attr}
@@ -67,6 +75,9 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	})
 	if err == nil {
 		err = r.createHardLinks(ctx, &links)
+	}
+	if err == nil {
+		err = r.setDirectoryQuotas(ctx)
 	}
 	if err == nil {
 		err = filled()
@@ -116,14 +127,18 @@ func (r *Restorer) setAttributes(ctx context.Context, inode files.Inode, a *file
 			return err
 		}
 	}
-	_, err := r.To.SetAttr(ctx, &filespb.SetAttr{Inode: uint64(inode), Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime})
+	set := &filespb.SetAttr{Inode: uint64(inode), Mode: &a.Mode, Uid: &a.Uid, Gid: &a.Gid, Atime: &a.Atime, Mtime: &a.Mtime}
+	if r.setsACLs { // An empty ACL must be present in the request.
+		set.AccessAcl, set.DefaultAcl = append([]byte{}, a.AccessAcl...), append([]byte{}, a.DefaultAcl...)
+	}
+	_, err := r.To.SetAttr(ctx, set)
 	return err
 }
 
 func (r *Restorer) directory(ctx context.Context, it item) (files.Inode, error) {
 	a, err := r.To.Lookup(ctx, it.dir, it.name)
 	if err == syscall.ENOENT {
-		a, err = r.To.Mkdir(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
+		a, err = r.To.Mkdir(ctx, it.dir, it.name, it.attr.Mode, node.Creator{UID: it.attr.Uid, GID: it.attr.Gid})
 	}
 	return a.Inode, it.wrap(err)
 }
@@ -134,9 +149,9 @@ func (r *Restorer) special(ctx context.Context, it item) error {
 	switch {
 	case err != syscall.ENOENT:
 	case it.attr.Mode&syscall.S_IFMT == syscall.S_IFLNK:
-		a, err = r.To.Symlink(ctx, it.dir, it.name, string(target(r.From, it.attr.Inode)), it.attr.Uid, it.attr.Gid)
+		a, err = r.To.Symlink(ctx, it.dir, it.name, string(target(r.From, it.attr.Inode)), node.Creator{UID: it.attr.Uid, GID: it.attr.Gid})
 	default:
-		a, err = r.To.Mknod(ctx, it.dir, it.name, it.attr.Mode, it.attr.Uid, it.attr.Gid)
+		a, err = r.To.Mknod(ctx, it.dir, it.name, it.attr.Mode, node.Creator{UID: it.attr.Uid, GID: it.attr.Gid})
 	}
 	if err != nil {
 		return err
@@ -219,7 +234,7 @@ func (w *writer) open(ctx context.Context) error {
 		err = w.To.Remove(ctx, w.dir, w.name, false)
 	}
 	if err == nil || err == syscall.ENOENT {
-		w.h, err = w.To.CreateFile(ctx, w.dir, w.name, 0, w.attr.Uid, w.attr.Gid)
+		w.h, err = w.To.CreateFile(ctx, w.dir, w.name, 0, node.Creator{UID: w.attr.Uid, GID: w.attr.Gid})
 	}
 	return w.wrap(err)
 }

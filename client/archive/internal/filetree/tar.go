@@ -12,12 +12,17 @@ import (
 
 	"strake/client/internal/pipeline"
 	"strake/files"
+	"strake/files/acl"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
 
-// xattrRecord begins the PAX record of an extended attribute, as GNU tar and bsdtar read it.
-const xattrRecord = "SCHILY.xattr."
+// The PAX records of ACLs, and the beginning of those of extended attributes, as GNU tar and bsdtar read them.
+const (
+	accessACLRecord  = "SCHILY.acl.access"
+	defaultACLRecord = "SCHILY.acl.default"
+	xattrRecord      = "SCHILY.xattr."
+)
 
 // WriteTar writes the whole tree as a tar stream, instead of into a file system. Files with holes are sparse in
 // it. It omits sockets, which the format cannot represent. With Salvage, corrupt data becomes zeros, and it
@@ -88,6 +93,12 @@ func (r *Restorer) tarHeader(it item, links *hardLinks) *tar.Header {
 		h.Typeflag = tar.TypeFifo
 	default:
 		h.Size = int64(a.Size)
+	}
+	if len(a.AccessAcl) > 0 {
+		h.PAXRecords[accessACLRecord] = acl.ACL(a.AccessAcl).WithMode(a.Mode).String()
+	}
+	if len(a.DefaultAcl) > 0 {
+		h.PAXRecords[defaultACLRecord] = acl.ACL(a.DefaultAcl).String()
 	}
 	for _, xattr := range xattrs(r.From, a) {
 		escape := strings.NewReplacer("%", "%25", "=", "%3D") // as GNU tar does, because "=" ends a record's key

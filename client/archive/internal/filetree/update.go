@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/pipeline"
 	"strake/files"
 	"strake/files/names"
+	"strake/files/node"
 )
 
 // Updater makes a file system match an index. It downloads and writes only what differs. Nothing else may
@@ -46,7 +47,11 @@ func (u *Updater) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	u.setsACLs = hasACLs(u.From) || hasACLs(u.local)
 	u.pair()
+	if err := u.removeDirectoryQuotas(ctx); err != nil {
+		return err
+	}
 	if err := u.removeUnwanted(ctx); err != nil {
 		return err
 	}
@@ -57,6 +62,9 @@ func (u *Updater) Run(ctx context.Context) (err error) {
 		if err := u.To.Remove(ctx, files.RootInode, u.parkingName, true); err != nil {
 			return err
 		}
+	}
+	if err := u.setDirectoryQuotas(ctx); err != nil {
+		return err
 	}
 	return u.finish(ctx)
 }
@@ -170,7 +178,7 @@ func (u *Updater) park(ctx context.Context, it item) error {
 		for i := 0; u.parkingName == "" || wanted[u.parkingName] != nil || present[u.parkingName] != nil; i++ {
 			u.parkingName = fmt.Sprint(".strake-standby-", i)
 		}
-		dir, err := u.To.Mkdir(ctx, files.RootInode, u.parkingName, 0o700, 0, 0)
+		dir, err := u.To.Mkdir(ctx, files.RootInode, u.parkingName, 0o700, node.Creator{})
 		if err != nil {
 			return err
 		}

@@ -75,6 +75,9 @@ func (t target) updateFileSystem(ctx context.Context, a archived, earlier []arch
 	if err != nil {
 		return err
 	}
+	if err := filetree.AllowFormat(ctx, t.cell, t.name.String(), index); err != nil {
+		return err
+	}
 	blocks := &transfer.Blocks{Repo: a.repo, Images: a.Images}
 	u := &filetree.Updater{Restorer: filetree.Restorer{From: index, Read: blocks.Read, Progress: func(int64) {}}, Matches: blocks.Matches}
 	u.Load = func(ctx context.Context) (*names.View, error) { return filetree.ReadIndex(ctx, t.cell, t.name) }

@@ -15,3 +15,11 @@ func (r *SetAttr) Unless(former *SetAttr, mode, uid, gid uint32) *SetAttr {
 	}
 	return left
 }
+
+// SetsACL reports whether a request sets or removes an ACL.
+func (r *SetAttr) SetsACL() bool { return r != nil && (r.AccessAcl != nil || r.DefaultAcl != nil) }
+
+// ChangesRights reports whether a request sets more than times.
+func (r *SetAttr) ChangesRights() bool {
+	return r != nil && (r.Mode != nil || r.Uid != nil || r.Gid != nil || r.SetsACL())
+}
