@@ -24,8 +24,8 @@ const (
 
 // team is what the model knows of the directory.
 type team struct {
-	// Each ACL names one user, whose ID is the value of its register. hasQuota is 0 or 1.
-	accessACL, defaultACL, hasQuota register
+	// Each ACL names one user, whose ID is the value of its setting. hasQuota is 0 or 1.
+	accessACL, defaultACL, hasQuota setting
 }
 
 // teamACL returns the ACL of a value. Its mask depends on the value, so that a mode and an ACL of different changes do not match.
@@ -74,7 +74,7 @@ func (p *program) useTeam() {
 	}
 }
 
-func (p *program) checkACL(what string, r *register, since int64, got acl.ACL) {
+func (p *program) checkACL(what string, r *setting, since int64, got acl.ACL) {
 	if value := valueOf(got); got != teamACL(value) || !r.mayHave(value, since) {
 		p.Fail("F-acl: %s is %q, which was replaced or never set", what, got)
 	}

@@ -6,17 +6,17 @@ import (
 	"syscall"
 )
 
-// register is a value that several nodes overwrite. It begins as 0.
-type register struct{ writes []*write }
+// setting is a value that several nodes overwrite. It begins as 0.
+type setting struct{ writes []*write }
 
-// write is a call that sets a register. Without a reply, it may take effect at any later time, or never.
+// write is a call that sets a setting. Without a reply, it may take effect at any later time, or never.
 type write struct {
 	value      uint32
 	begin, end int64
 }
 
-// set records a call that sets a register, and returns its error.
-func (m *Model) set(r *register, value uint32, call func() error) error {
+// set records a call that sets a setting, and returns its error.
+func (m *Model) set(r *setting, value uint32, call func() error) error {
 	w := &write{value, m.tick(), math.MaxInt64}
 	r.writes = append(r.writes, w)
 	err := call()
@@ -30,7 +30,7 @@ func (m *Model) set(r *register, value uint32, call func() error) error {
 
 // mayHave reports whether a read that began at a time may have found a value. That is so unless each write of
 // the value was replaced by one that had returned by then.
-func (r *register) mayHave(value uint32, since int64) bool {
+func (r *setting) mayHave(value uint32, since int64) bool {
 	return slices.ContainsFunc(append([]*write{{}}, r.writes...), func(w *write) bool {
 		replaces := func(later *write) bool { return w.end < later.begin && later.end < since }
 		return w.value == value && !slices.ContainsFunc(r.writes, replaces)
