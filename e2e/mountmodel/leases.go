@@ -30,8 +30,8 @@ type watchedDir struct {
 }
 
 // playLeases has programs on two machines keep looking up names that their nodes may cache, while those
-// names change. Meanwhile a mount pauses, the mounts are cut off, the log stalls, or the name server is
-// replaced.
+// names change. Meanwhile a mount pauses, the mounts are cut off, the log stalls, the name server is
+// replaced, or the replies to watches or to lookups come late.
 func playLeases(w *world) {
 	w.delays.longest, w.namesChange = min(w.delays.longest, 30*time.Millisecond), true
 	var dirs []*watchedDir
@@ -54,12 +54,12 @@ func playLeases(w *world) {
 	for _, current = range dirs {
 		w.sleep(pick(w, 0, w.upTo(time.Second), w.upTo(time.Second)))
 		pause := func() { paused.pause(w.upTo(2 * time.Second)) }
-		fault, over := pick(w, func() {}, pause, net.cutOff, net.stallLog, net.replaceServer), make(chan struct{})
+		fault, over := pick(w, func() {}, pause, net.cutOff, net.stallLog, net.replaceServer, net.delayWatches, net.delayLookups), make(chan struct{})
 		w.rt.Go(func() {
 			fault()
 			close(over)
 		})
-		w.sleep(w.upTo(5 * time.Millisecond))
+		w.sleep(w.upTo(pick(w, 5*time.Millisecond, 100*time.Millisecond)))
 		must(current.change(pick(w, changers...)))
 		w.trace("%s has changed", current.path)
 		current.known = true
@@ -164,7 +164,8 @@ type leaseNetwork struct {
 	outsider     uint64 // the outsider node's session
 	isCut        bool
 	logStall     time.Duration
-	formerServer *server.Server // if not nil, the mounts still reach it, and no name server reaches the leader
+	isLate       func(*filespb.Request) bool // if not nil, it selects the requests whose replies are delayed
+	formerServer *server.Server              // if not nil, the mounts still reach it, and no name server reaches the leader
 }
 
 // leaseNetwork must be called before the mounts are created.
@@ -188,6 +189,9 @@ func (n *leaseNetwork) carry(r *filespb.Request, deliver func() (*filespb.Reply,
 	}
 	if !n.isCut {
 		if reply, err := n.world.carry(r, deliver); !n.isCut {
+			if n.isLate != nil && n.isLate(r) {
+				n.sleep(n.upTo(2 * files.NameLease))
+			}
 			return reply, err
 		}
 	}
@@ -213,6 +217,24 @@ func (n *leaseNetwork) cutOff() {
 	n.isCut = true
 	n.sleep(n.upTo(2 * time.Second))
 	n.isCut = false
+}
+
+// delayWatches lets the replies to lookups overtake a recall.
+func (n *leaseNetwork) delayWatches() {
+	n.trace("watches are delayed")
+	n.delayReplies(func(r *filespb.Request) bool { return r.GetWatch() != nil })
+}
+
+// delayLookups lets a recall overtake the replies to lookups.
+func (n *leaseNetwork) delayLookups() {
+	n.trace("lookups are delayed")
+	n.delayReplies(func(r *filespb.Request) bool { return r.GetLookup() != nil && n.chance(50) })
+}
+
+func (n *leaseNetwork) delayReplies(isLate func(*filespb.Request) bool) {
+	n.isLate = isLate
+	n.sleep(n.upTo(2 * time.Second))
+	n.isLate = nil
 }
 
 func (n *leaseNetwork) stallLog() {

@@ -33,6 +33,8 @@ var witnesses = map[coherence.Rule]struct {
 	coherence.LeasedNames:           {"leases", 1},
 	coherence.RecalledLease:         {"leases", 1},
 	coherence.FreshTerm:             {"leases", 1},
+	coherence.RevokedFirst:          {"leases", 1},
+	coherence.OvertakenGrant:        {"leases", 1},
 	coherence.GuardedChange:         {"leases", 1},
 	coherence.CurrentGrant:          {"leases", 1},
 	coherence.BoundedLease:          {"leases", 1},

@@ -30,7 +30,7 @@ const (
 )
 
 // The rules for the node's own cache of names. Packages namelease and namecache have the protocol. A term
-// is one generation of a node's cache, which is leased and invalidated as a whole.
+// is one generation of a node's cache, which is leased as a whole. A revocation takes one object out of it.
 const (
 	// LeasedNames has a node answer from its cache only during its lease, because a node that is
 	// paused or partitioned is not notified of changes.
@@ -40,6 +40,11 @@ const (
 	RecalledLease Rule = "recalled-lease"
 	// FreshTerm has a node empty its cache for each new term.
 	FreshTerm Rule = "fresh-term"
+	// RevokedFirst has a node apply the revocations in a reply before it uses that reply's lease. Its Watch
+	// may not have delivered them, and a change does not wait for a node without a lease.
+	RevokedFirst Rule = "revoked-first"
+	// OvertakenGrant has a node cache nothing from a reply that a revocation has overtaken.
+	OvertakenGrant Rule = "overtaken-grant"
 	// GuardedChange has a node bypass the cache entries that its own change affects, and then drop them.
 	GuardedChange Rule = "guarded-change"
 	// CurrentGrant leases nothing that has changed since the state which the reply shows. Reads see
@@ -120,7 +125,7 @@ const (
 func Rules() []Rule {
 	return []Rule{
 		UncachedNames, VerifiedPath, NoticedChanges, OpenAhead, RecalledLookup, DirectoryAlias, OneNodeDatabase,
-		LeasedNames, RecalledLease, FreshTerm, GuardedChange, CurrentGrant, BoundedLease,
+		LeasedNames, RecalledLease, FreshTerm, RevokedFirst, OvertakenGrant, GuardedChange, CurrentGrant, BoundedLease,
 		FreshAttributes, FreshPages, ExactSize, RefreshOnLock, RefreshOnOpen, RefreshSoon,
 		GrowthByRefresh, RaiseBeforeTruncation,
 		WriteThroughPages, OvertakenPages, GuardedWrite, AppendAtEnd, DirectAppend, WholeAppend, OrderedPieces,

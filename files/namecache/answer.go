@@ -13,6 +13,9 @@ import (
 // Answer returns what the name server would reply to a request now, or nil if the cache cannot tell. The reply has
 // neither a clock nor the usage.
 func (c *Cache) Answer(r *filespb.Request, now time.Time) *filespb.Reply {
+	if lookup := r.GetLookup(); lookup != nil {
+		c.scans[files.Inode(lookup.Dir)].note(lookup.Name, now)
+	}
 	if !now.Before(c.until) && c.Without != coherence.LeasedNames {
 		return nil
 	}
@@ -72,7 +75,7 @@ func (c *Cache) usable(number files.Inode, now time.Time) (_ inode, ok bool) {
 }
 
 // Lend returns for how long the caller may keep a directory's attributes, whose change time it passes. That is 0 unless
-// they are under a lease. If the term ends earlier, the cache calls Revoke.
+// they are under a lease. If they are recalled earlier, the cache calls Revoke.
 func (c *Cache) Lend(dir files.Inode, ctime int64, now time.Time) time.Duration {
 	in, ok := c.usable(dir, now)
 	if !ok || in.Attr.Ctime != ctime || !now.Before(c.until) {
@@ -99,22 +102,19 @@ func (c *Cache) describe(number files.Inode, now time.Time) *filespb.Reply {
 func (c *Cache) list(r *filespb.List, now time.Time) *filespb.Reply {
 	dir := files.Inode(r.Dir)
 	l := c.listings[dir]
-	if l == nil || len(l.unknown) > 0 || c.guardsListing(dir) {
+	p := l.pageAfter(string(r.After))
+	if p == nil || len(p.unknown) > 0 || c.guardsListing(dir) {
 		return nil
 	}
-	first, found := l.search(string(r.After))
+	first, found := p.search(string(r.After))
 	if found {
 		first++
 	}
-	end := min(first+files.PageEntries, len(l.entries))
-	reply := &filespb.Reply{More: end < len(l.entries) || !l.complete}
-	if first == end && reply.More {
-		return nil
-	}
+	reply := &filespb.Reply{More: !p.final}
 	if len(r.After) == 0 {
 		reply.Entries = append(reply.Entries, &filespb.Entry{Name: []byte(".."), Inode: uint64(l.parent), Mode: directoryKind})
 	}
-	for _, e := range l.entries[first:end] {
+	for _, e := range p.entries[first:] {
 		listed := &filespb.Entry{Name: []byte(e.name), Inode: uint64(e.inode), Mode: e.kind}
 		if r.Attributes {
 			in, ok := c.usable(e.inode, now)

@@ -31,14 +31,21 @@ func (c *Cache) Begin(r *filespb.Request, now time.Time) *filespb.NameCache {
 		out.Guarded = c.guard(r)
 	case c.answer(r, now) != nil: // The call only renews the lease.
 	case r.GetList() != nil:
-		list := r.GetList()
-		if len(list.After) == 0 || c.listings[files.Inode(list.Dir)].continuesAfter(list.After) {
+		if c.isWorthLeasing(r.GetList(), now) {
 			out.Entries = files.PageEntries
 		}
 	case r.GetLookup() != nil:
 		out.Entries = c.entriesWorthFetching(files.Inode(r.GetLookup().Dir), now)
 	}
 	return out
+}
+
+// isWorthLeasing reports whether a page is one of a directory's first, or a program is looking the directory's names up.
+func (c *Cache) isWorthLeasing(r *filespb.List, now time.Time) bool {
+	dir := files.Inode(r.Dir)
+	l := c.listings[dir]
+	continues := l.pageOf(string(r.After)) != nil && len(l.pages) < eagerPages
+	return len(r.After) == 0 || continues || c.scans[dir].isActive(now)
 }
 
 // entriesWorthFetching counts a call for a name in a directory, and returns the size of the largest listing
@@ -49,7 +56,7 @@ func (c *Cache) entriesWorthFetching(dir files.Inode, now time.Time) uint32 {
 	if c.size > maxSize*3/4 || len(c.listings) > maxListings*3/4 {
 		return 0
 	}
-	if l := c.listings[dir]; l != nil && (!l.complete || now.Sub(l.at) < demandWindow) {
+	if first := c.listings[dir].pageAfter(""); first != nil && (!first.final || now.Sub(first.at) < demandWindow) {
 		return 0
 	}
 	if c.demand == nil { // The cache has no lease term yet (see term).

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// maxSize bounds the names, inodes and extents together. Each takes about 200 bytes.
-	maxSize = 1 << 17
+	// maxSize bounds the names, inodes and extents together. Each takes about itemBytes.
+	maxSize, itemBytes = 1 << 17, 200
 	// These keep the node below the name server's limit for one node.
 	maxListings, maxDirectories = 1 << 12, 1 << 13
-	// maxListed bounds the names of one listing.
-	maxListed = 1 << 14
+	// eagerPages is how many pages of a directory are cached even if no program looks their names up.
+	eagerPages = 16
 	// longestTerm bounds the age of a term (see term), and so how long the cache keeps entries that it may
 	// no longer need. Refetching the entries that are still needed costs little.
 	longestTerm = time.Minute
@@ -41,18 +41,22 @@ type Cache struct {
 	since   time.Time // when the term began
 	until   time.Time // when its lease ends, unless a reply renews it
 	dropped term      // this term and all earlier ones have ended permanently
+	applied uint64    // counts the term's revocations that the cache has applied
 	content
+	// scans outlasts a term, because a scan of a huge directory fills the cache several times.
+	scans map[files.Inode]*scan
 
 	pending []ownChange
 	// settledAt is the clock in the last reply to one of the node's changes. Older replies add nothing.
 	settledAt files.Clock
 }
 
-// term is a filespb.Term: one generation of the cache's content, which is leased and invalidated as a
-// whole.
+// term is a filespb.Term: one generation of the cache's content, which is leased as a whole.
 type term struct{ epoch, number uint64 }
 
 func termOf(t *filespb.Term) term { return term{t.GetEpoch(), t.GetNumber()} }
+
+func (t term) message() *filespb.Term { return &filespb.Term{Epoch: t.epoch, Number: t.number} }
 
 func (t term) before(other term) bool {
 	return t.epoch < other.epoch || t.epoch == other.epoch && t.number < other.number
@@ -62,6 +66,8 @@ func (t term) before(other term) bool {
 type content struct {
 	listings map[files.Inode]*listing
 	inodes   map[files.Inode]inode
+	// listed has the inodes that were leased with each listing, even if the listing or its pages were dropped since.
+	listed map[files.Inode][]files.Inode
 	// directories has the names of the directories that were looked up one by one.
 	directories map[name]files.Inode
 	// timesSince has the directories whose times are leased, each with the clock from which that holds.
@@ -92,11 +98,12 @@ func isDirectory(a *filespb.Attr) bool { return a.GetMode()&kindBits == director
 func (c *Cache) begin(t term, now time.Time) {
 	c.revokeAll()
 	keeps := c.Without == coherence.FreshTerm && c.inodes != nil
-	c.term, c.since, c.until = t, now, time.Time{}
+	c.term, c.since, c.until, c.applied = t, now, time.Time{}, 0
 	if !keeps {
 		c.content = content{
 			listings:    map[files.Inode]*listing{},
 			inodes:      map[files.Inode]inode{},
+			listed:      map[files.Inode][]files.Inode{},
 			directories: map[name]files.Inode{},
 			timesSince:  map[files.Inode]files.Clock{},
 			lent:        map[files.Inode]struct{}{},
@@ -122,12 +129,20 @@ func (c *Cache) drop(t term) {
 	}
 }
 
-// Recall handles the name server's request to drop a term. The next call of Dropped confirms it.
-func (c *Cache) Recall(t *filespb.Term) { c.drop(termOf(t)) }
+// enter reports whether a term is the cache's own, and first begins it if it is newer.
+func (c *Cache) enter(t term, now time.Time) bool {
+	if !c.dropped.before(t) || t.before(c.term) {
+		return false
+	}
+	if t != c.term {
+		c.begin(t, now)
+	}
+	return true
+}
 
-// Dropped returns the part of a request that reports which terms the cache has dropped.
+// Dropped returns the part of a request that reports which terms and objects the cache has dropped.
 func (c *Cache) Dropped() *filespb.NameCache {
-	return &filespb.NameCache{Dropped: &filespb.Term{Epoch: c.dropped.epoch, Number: c.dropped.number}}
+	return &filespb.NameCache{Dropped: c.dropped.message(), Confirmed: &filespb.Confirmation{Term: c.term.message(), Count: c.applied}}
 }
 
 // LoseSession empties the cache. The replies of that session must no longer be passed to Learn.

@@ -21,8 +21,8 @@ func renewal(epoch, number uint64) *filespb.Reply {
 	return &filespb.Reply{Clock: 10, Lease: &filespb.NameLease{Term: &filespb.Term{Epoch: epoch, Number: number}, Nanoseconds: int64(files.NameLease)}}
 }
 
-// page returns a reply that leases a listing with some files, which are numbered from one on.
-func page(term, first uint64, names ...string) *filespb.Reply {
+// leasedPage returns a reply that leases a listing with some files, which are numbered from one on.
+func leasedPage(term, first uint64, names ...string) *filespb.Reply {
 	reply := renewal(1, term)
 	reply.Lease.Listing = true
 	for i, name := range names {
@@ -34,7 +34,7 @@ func page(term, first uint64, names ...string) *filespb.Reply {
 
 func TestANameIsKnownOnlyUnderItsLeaseAndWhileNoRequestMayChangeIt(t *testing.T) {
 	const lease = files.NameLease * 9 / 10
-	listed := page(5, dir, "..", "f")
+	listed := leasedPage(5, dir, "..", "f")
 	commit := &filespb.Request{Number: 1, Op: &filespb.Request_Commit{Commit: &filespb.Commit{Inode: file}}}
 	get := func(reply *filespb.Reply, after time.Duration) func(*Cache) {
 		return func(c *Cache) { c.Learn(&filespb.Request{}, reply, began.Add(after)) }
@@ -53,7 +53,7 @@ func TestANameIsKnownOnlyUnderItsLeaseAndWhileNoRequestMayChangeIt(t *testing.T)
 		"a lost session":      {(*Cache).LoseSession, 0, false},
 		"a change in flight":  {func(c *Cache) { c.Begin(commit, began) }, 0, false},
 		"a reply that a recall has overtaken": {func(c *Cache) {
-			c.Recall(listed.Lease.Term)
+			c.Recall(&filespb.Reply{Recalled: listed.Lease.Term}, began)
 			c.Learn(lookUp(dir, "f"), listed, began)
 		}, 0, false},
 		"a reply that a change has overtaken": {func(c *Cache) {
@@ -92,7 +92,7 @@ func walk(c *Cache, dirs, pages int) (largest int) {
 			if p == 0 {
 				names = append([]string{".."}, names...)
 			}
-			reply := page(term, next, names...)
+			reply := leasedPage(term, next, names...)
 			reply.More, next = p < pages-1, next+uint64(len(names))
 			c.Learn(r, reply, began)
 			largest = max(largest, c.Size())
@@ -103,7 +103,7 @@ func walk(c *Cache, dirs, pages int) (largest int) {
 
 func TestTheCacheIsBounded(t *testing.T) {
 	const slack = 2*files.PageEntries + 1
-	if got := walk(&Cache{}, 1, 1000); got < maxListed || got > 2*maxListed+slack {
+	if got := walk(&Cache{}, 1, 1000); got < eagerPages*files.PageEntries || got > eagerPages*slack {
 		t.Errorf("a directory of a million names takes a size of %d", got)
 	}
 	if got := walk(&Cache{}, 200, 1); got < maxSize || got > maxSize+slack {

@@ -12,11 +12,16 @@
 //	C4  A directory's times are exact. In a file system that evicts files, they are at most files.DirectoryAge old, and
 //	    show the node's own changes.
 //	C5  Its size is at most maxSize, apart from the last reply.
-//	C6  It revokes the attributes that it has lent before it reports their term as dropped.
+//	C6  It takes back the attributes that it has lent before it confirms that they or their term are dropped.
+//	C7  It applies the revocations in a reply before it uses the reply's lease, and confirms only what it has applied.
+//	C8  It adds nothing from a reply that counts fewer revocations than it has applied.
 //
 // # What it asks for
 //
-// A List asks for a lease on its page, so only a prefix of a large directory may be cached. A Lookup asks
-// for the whole listing if the listing is small relative to the rate of the node's calls in the directory.
-// Shuffled reads of a large tree thus fetch few listings, and none once the cache is nearly full.
+// A Lookup asks for the whole listing if the listing is small relative to the rate of the node's calls in the
+// directory. Shuffled reads of a large tree thus fetch few listings, and none once the cache is nearly full.
+//
+// A large directory is cached by the page. A List asks for a lease on the first pages, and on any page while a
+// program is looking up the directory's names, as ls -l does. For a program that lists all names first and then
+// looks them up in order, the cache reads ahead. A full cache ends its term, and the scan goes on in the next one.
 package namecache

@@ -23,7 +23,7 @@ func (c *Cache) guard(r *filespb.Request) (inodes []uint64) {
 	change := changeOf(r)
 	if r.GetRemove() != nil || r.GetRename() != nil {
 		for _, n := range change.names {
-			// If the inode is cached only under another name, the name server recalls the whole cache.
+			// If the inode is cached only under another name, the name server recalls it.
 			if number, _ := c.inodeOf(n); number != 0 {
 				change.inodes = append(change.inodes, number)
 			}
@@ -104,11 +104,11 @@ func (c *Cache) settle(slot uint32, clock files.Clock) {
 func (c *Cache) forgetName(n name, clock files.Clock) {
 	delete(c.directories, n)
 	c.forgetInode(n.dir, clock)
-	if l := c.listings[n.dir]; l != nil && l.clock < clock {
-		if l.unknown == nil {
-			l.unknown = map[string]struct{}{}
+	if p := c.listings[n.dir].pageOf(n.name); p != nil && p.clock < clock {
+		if p.unknown == nil {
+			p.unknown = map[string]struct{}{}
 		}
-		l.unknown[n.name] = struct{}{}
+		p.unknown[n.name] = struct{}{}
 		c.size++
 	}
 }

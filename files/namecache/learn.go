@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/files"
+	"strake/files/coherence"
 	"strake/proto/filespb"
 )
 
@@ -15,6 +16,10 @@ func (c *Cache) Learn(r *filespb.Request, reply *filespb.Reply, began time.Time)
 	}
 	lease := reply.Lease
 	if lease == nil || !c.renew(lease, began) || clock < c.settledAt {
+		return
+	}
+	// A revocation that has overtaken the reply may be about what the reply grants.
+	if lease.Revocations.GetCount() < c.applied && c.Without != coherence.OvertakenGrant {
 		return
 	}
 	lookup := r.GetLookup()
@@ -52,12 +57,11 @@ func (c *Cache) addDirectory(n name, number files.Inode) {
 // renew applies a lease, and reports true, if it belongs to the cache's term or begins a newer one. The
 // name server may have granted the lease at any time since the call began.
 func (c *Cache) renew(lease *filespb.NameLease, began time.Time) bool {
-	t := termOf(lease.Term)
-	if !c.dropped.before(t) || t.before(c.term) {
+	if !c.enter(termOf(lease.Term), began) {
 		return false
 	}
-	if t != c.term {
-		c.begin(t, began)
+	if c.Without != coherence.RevokedFirst {
+		c.apply(lease.Revocations)
 	}
 	length := time.Duration(lease.Nanoseconds) * 9 / 10 // The node's clock may be slower than the name server's.
 	if until := began.Add(length); until.After(c.until) {

@@ -2,21 +2,32 @@ package namecache
 
 import (
 	"slices"
+	"sort"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"strake/files"
 	"strake/proto/filespb"
 )
 
-// listing caches a prefix of a directory's sorted names.
+// listing caches parts of a directory's sorted names.
 type listing struct {
-	parent   files.Inode
-	entries  []entry // in order
-	complete bool    // there are no later names
-	// unknown has the names that the node's own changes may have added, removed or replaced.
+	parent files.Inode // known if it has the first page
+	pages  []*page     // in order, and without overlaps
+}
+
+// page has all names in a range, which begins after the name in after. The range ends with the page's last
+// entry, unless the page is final.
+type page struct {
+	after   string
+	entries []entry // in order; empty only in a final page
+	final   bool    // there are no later names
+	// unknown has the names in the range that the node's own changes may have added, removed or replaced.
 	unknown map[string]struct{}
-	clock   files.Clock // of the first page
-	at      time.Time   // when the call for the first page began
+	clock   files.Clock // of the reply
+	at      time.Time   // when that call began
 }
 
 type entry struct {
@@ -25,64 +36,83 @@ type entry struct {
 	kind  uint32
 }
 
-// search returns the index of the first entry that is not before a name.
-func (l *listing) search(name string) (index int, found bool) {
-	return slices.BinarySearchFunc(l.entries, name, func(e entry, name string) int {
-		switch {
-		case e.name < name:
-			return -1
-		case e.name > name:
-			return 1
-		}
-		return 0
-	})
+// endsBefore reports whether a name lies beyond the page's range.
+func (p *page) endsBefore(name string) bool {
+	return !p.final && p.entries[len(p.entries)-1].name < name
 }
+
+// endsBy reports whether the page's range has nothing that follows a name.
+func (p *page) endsBy(name string) bool { return !p.final && p.entries[len(p.entries)-1].name <= name }
+
+// search returns the index of the first entry that is not before a name.
+func (p *page) search(name string) (index int, found bool) {
+	return slices.BinarySearchFunc(p.entries, name, func(e entry, name string) int { return strings.Compare(e.name, name) })
+}
+
+// pageOf returns the page whose range has a name, or nil. The listing may be nil.
+func (l *listing) pageOf(name string) *page {
+	if l == nil {
+		return nil
+	}
+	i := sort.Search(len(l.pages), func(i int) bool { return !l.pages[i].endsBefore(name) })
+	if i == len(l.pages) || l.pages[i].after >= name {
+		return nil
+	}
+	return l.pages[i]
+}
+
+// pageAfter returns the page whose range has what directly follows a name, or nil. The listing may be nil.
+func (l *listing) pageAfter(name string) *page { return l.pageOf(name + "\x00") }
 
 // find returns the inode of a name, which is 0 if that does not exist. The listing may be nil.
 func (l *listing) find(name string) (_ files.Inode, known bool) {
-	if l == nil {
+	p := l.pageOf(name)
+	if p == nil {
 		return 0, false
 	}
-	if _, unknown := l.unknown[name]; unknown {
+	if _, unknown := p.unknown[name]; unknown {
 		return 0, false
 	}
-	i, found := l.search(name)
-	if found {
-		return l.entries[i].inode, true
+	if i, found := p.search(name); found {
+		return p.entries[i].inode, true
 	}
-	return 0, l.complete || i < len(l.entries)
+	return 0, true
 }
 
-// continuesAfter reports whether the page after a name would extend the listing, which may be nil.
-func (l *listing) continuesAfter(name []byte) bool {
-	if l == nil || l.complete || len(l.entries) == 0 || len(l.entries) >= maxListed {
-		return false
-	}
-	return l.entries[len(l.entries)-1].name == string(name)
+// add inserts a page in the place of those that it overlaps.
+func (l *listing) add(p *page) {
+	first := sort.Search(len(l.pages), func(i int) bool { return !l.pages[i].endsBy(p.after) })
+	end := sort.Search(len(l.pages), func(i int) bool { return p.endsBy(l.pages[i].after) })
+	l.pages = slices.Replace(l.pages, first, end, p)
 }
 
 // addPage caches the entries of a reply. They are the entries that follow the name in after. The first page
 // begins with "..".
 func (c *Cache) addPage(dir files.Inode, after []byte, reply *filespb.Reply, began time.Time) {
-	l, entries, clock := c.listings[dir], reply.Entries, files.Clock(reply.Clock)
-	switch {
-	case len(after) == 0 && len(entries) > 0:
-		l = &listing{parent: files.Inode(entries[0].Inode), clock: clock, at: began}
-		c.listings[dir], entries = l, entries[1:]
+	entries, clock := reply.Entries, files.Clock(reply.Clock)
+	l := c.listings[dir]
+	if l == nil {
+		l = &listing{}
+		c.listings[dir] = l
+	}
+	if len(after) == 0 && len(entries) > 0 {
+		l.parent, entries = files.Inode(entries[0].Inode), entries[1:]
 		delete(c.demand, dir)
 		c.addTimes(dir, clock)
-	case !l.continuesAfter(after):
-		return
 	}
-	l.complete = !reply.More
-	l.entries = slices.Grow(l.entries, len(entries))
+	p := &page{after: string(after), entries: make([]entry, len(entries)), final: !reply.More, clock: clock, at: began}
 	c.size += 1 + len(entries) + len(reply.Positions)
-	for _, e := range entries {
-		l.entries = append(l.entries, entry{string(e.Name), files.Inode(e.Inode), e.Mode})
+	for i, e := range entries {
+		p.entries[i] = entry{string(e.Name), files.Inode(e.Inode), e.Mode}
 		if e.Leased {
 			c.addInode(inode{e, reply.Positions, clock, began})
+			c.listed[dir] = append(c.listed[dir], files.Inode(e.Inode))
 		}
 	}
+	if p.final || len(p.entries) > 0 {
+		l.add(p)
+	}
+	c.scans[dir].gotPage()
 }
 
 // addInode caches an inode. Of two replies it keeps the newer, because a directory's times may differ.
@@ -94,6 +124,6 @@ func (c *Cache) addInode(in inode) {
 	}
 	if known.clock <= in.clock {
 		c.inodes[number] = in
-		c.size += len(in.Extents)
+		c.size += len(in.Extents) + proto.Size(in.Attr)/itemBytes // ACLs can make attributes large.
 	}
 }

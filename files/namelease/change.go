@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"strake/files"
-	"strake/files/coherence"
 )
 
 // withholdFor is how long the objects that a change waits for are not leased to any node. It is longer than
@@ -55,30 +54,30 @@ func (t *Table) conflicts(c Change) (others, own []object) {
 	return others, own
 }
 
-// Prepare ends the terms (generations of a node's cache; see doc.go) that conflict with a change and whose
-// leases have expired. It returns how long the leases of the other conflicting terms last. If that is not
-// 0, the caller must wake the Watch of each session in recall, wait for that time or until Dropped reports
-// true, and call Prepare again.
+// Prepare recalls the objects that conflict with a change, and returns how long the leases of their holders
+// last. If that is not 0, the caller must wake the Watch of each session in recall, wait for that time or
+// until Confirm or Dropped reports true, and call Prepare again.
 func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []files.Session) {
 	others, own := t.conflicts(c)
 	if !t.isAnyHeld(others, t.nodes[c.By]) && !t.isAnyHeld(own, nil) {
 		return 0, nil
 	}
+	for _, inode := range c.Inodes {
+		t.detach(inode, c, now)
+	}
+	others, own = t.conflicts(c)
 	for n, h := range t.nodes {
 		objects := others
 		if n == c.By {
 			objects = own
 		}
-		if !t.markConflicts(h, objects, now) {
+		held := t.markConflicts(h, objects, now)
+		if len(held) == 0 {
 			continue
 		}
-		if !now.Before(h.until) || t.without == coherence.RecalledLease {
-			t.endTerm(h, now)
-			continue
-		}
-		wait = max(wait, h.until.Sub(now))
-		if h.recalledAt.IsZero() {
-			h.recalledAt = now
+		left, isNew := t.recall(h, held, now)
+		wait = max(wait, left)
+		if isNew {
 			recall = append(recall, n)
 		}
 	}
@@ -89,6 +88,34 @@ func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []f
 	}
 	slices.Sort(recall)
 	return wait, recall
+}
+
+// detach takes an inode out of its listings, and gives their holders a hold on the inode alone. A change of the
+// inode then leaves them the rest of the listings. It does nothing where a recall of the listings is cheaper,
+// as for a writer that works through a directory.
+func (t *Table) detach(inode files.Inode, c Change, now time.Time) {
+	dirs := t.listed.dirs[inode]
+	isRecalledWhole := func(dir files.Inode) bool { return slices.Contains(c.Listings, dir) || t.detached[dir].isFrequent(now) }
+	if len(dirs) == 0 || slices.ContainsFunc(dirs, isRecalledWhole) {
+		return
+	}
+	var holders []*holder
+	for _, h := range t.nodes {
+		if slices.ContainsFunc(dirs, h.holdsListing) {
+			holders = append(holders, h)
+		}
+	}
+	isUnfit := func(h *holder) bool { return !h.confirms || !t.hasRoom(h) }
+	if t.holds+len(holders) > maxHolds || slices.ContainsFunc(holders, isUnfit) {
+		return
+	}
+	for _, h := range holders {
+		t.hold(h, attributesOf(inode))
+	}
+	for _, dir := range dirs {
+		t.detached[dir] = t.detached[dir].plusEvent(now)
+	}
+	t.listed.removeInode(inode)
 }
 
 // isAnyHeld reports whether any node other than except holds one of the objects. except may be nil.
@@ -104,13 +131,13 @@ func (t *Table) isAnyHeld(objects []object, except *holder) bool {
 	})
 }
 
-// markConflicts reports whether a node may use one of the objects. Each listing that it may use is marked as contended.
-func (t *Table) markConflicts(h *holder, objects []object, now time.Time) (found bool) {
+// markConflicts returns those of the objects that a node may use. Each listing among them is marked as contended.
+func (t *Table) markConflicts(h *holder, objects []object, now time.Time) (found []object) {
 	for _, o := range objects {
 		if _, held := h.holds[o]; !held {
 			continue
 		}
-		found = true
+		found = append(found, o)
 		if o.listing {
 			t.contended[o.inode] = t.contended[o.inode].extended(now)
 		}

@@ -3,19 +3,22 @@
 //
 // # The protocol
 //
-// A node can hold two kinds of object. A directory hold covers the directory's name and attributes,
-// apart from its times. A listing covers those times, and as much as the node has fetched of the directory's names,
+// A node can hold two kinds of object. A hold on an inode covers its attributes, apart from a directory's times, and
+// a directory's name. A listing covers those times, and as much as the node has fetched of the directory's names,
 // the absence of all others, and the attributes, extents and targets of their inodes.
 //
 // Everything that a node holds belongs to one term, which has one lease. Each reply to a read renews the
 // lease, and may add to the term. Heartbeats do not renew it, so an idle node delays no other node, and its
 // next call revalidates all that it holds.
 //
-// A change ends the terms that it would invalidate. If such a term's lease is running, the name server
-// recalls it through the node's Watch, and the change waits until the node confirms or the lease ends.
-// Safety thus rests on the lease, and the recall only shortens the wait. A term ends as a whole, so no list
-// of revocations can have a gap, and a writer that works through a tree conflicts with each reader only
-// once. A node's own change ends no term if the node guards the affected objects.
+// A change revokes the objects that it would invalidate. The revocations of a term are numbered, and the node
+// confirms how many it has applied. Every lease and every reply to a Watch carries all that are unconfirmed, so a
+// lost reply leaves no gap. If the node's lease is running, the change waits until the node confirms or the lease
+// ends. Safety thus rests on the lease, and the Watch only shortens the wait. A node's own change revokes nothing
+// from it if the node guards the affected objects.
+//
+// The name server recalls a whole term instead if the node runs release 0.6.0, has too many unconfirmed revocations,
+// or has delayed changes too much. A writer that works through a tree then conflicts with that node no more.
 //
 // # Invariants
 //
@@ -24,14 +27,18 @@
 //	L3  An object is not added to a term if the reply shows its state from before a change.
 //	L4  A lease ends at most files.DirectoryLease after the name server's own lease. A successor of any
 //	    release waits that long.
-//	L5  The table has at most maxHolds holds and maxListed listed inodes.
+//	L5  The table has at most maxHolds holds and maxListed listed inodes, and maxRevoked revocations for each node.
+//	L6  A revoked object stays held until the node confirms or its lease ends, and the node gets no lease meanwhile.
+//	L7  A term with unconfirmed revocations is leased only with all of them, and only to a node that applies them.
 //
 // # Backing off
 //
 // Readers' caches must not slow writers down, so the table leases nothing that is likely to change:
 //
 //   - A listing, or an inode in it, that another node has changed within quietFor.
-//   - A listing whose lease conflicted with a change. The backoff doubles with each further conflict.
-//   - Any listing, to a node that was just recalled.
-//   - Anything, to a node that has made a change wait, for a multiple of that wait.
+//   - A listing whose lease conflicted with a change. The backoff doubles with each further conflict. Occasional
+//     changes of its inodes do not count, because each revokes only its inode.
+//   - The times of a directory whose names change more than occasionally.
+//   - Any listing, to a node whose term was just recalled.
+//   - Anything, to a node whose term has made a change wait, for a multiple of that wait.
 package namelease

@@ -29,19 +29,25 @@ type Reply struct {
 	ServesUntil time.Time
 	// ReadOnly says that the node is not entitled to delay writers, so its lease is short.
 	ReadOnly bool
+	// Confirms says that the request shows a node which applies revocations.
+	Confirms bool
 }
 
-// Renew returns the lease for a reply, or reports false if the reply grants no lease.
+// Renew returns the lease for a reply, or reports false if the reply grants no lease. A reply with a lease
+// must also carry the node's Revocations.
 func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	h := t.nodes[r.To]
 	if h == nil {
-		h = &holder{until: now, holds: map[object]struct{}{}}
+		h = &holder{until: now, holds: map[object]uint64{}}
 		t.nodes[r.To] = h
 	}
-	if !h.recalledAt.IsZero() && !now.Before(h.until) {
-		t.endTerm(h, now)
+	// A process of release 0.6.0 can take over the session of a later one, and would ignore its revocations.
+	h.confirms = r.Confirms
+	h.ending = h.ending || !h.confirms && len(h.revoked) > 0
+	if !now.Before(h.until) {
+		t.expire(h, now)
 	}
-	if !h.recalledAt.IsZero() || now.Before(h.pausedUntil) {
+	if h.ending || !h.recalledAt.IsZero() || now.Before(h.pausedUntil) {
 		return Lease{}, false
 	}
 	if h.term == 0 {
@@ -78,8 +84,7 @@ func (l Lease) isCurrent(o object) bool {
 func (l Lease) AddDirectory(dir files.Inode) bool {
 	t, o := l.table, attributesOf(dir)
 	_, held := l.holder.holds[o]
-	hasRoom := held || t.holds < maxHolds && len(l.holder.holds) < maxNodeHolds
-	if !hasRoom || !l.isCurrent(o) {
+	if !held && !t.hasRoom(l.holder) || !l.isCurrent(o) {
 		return false
 	}
 	t.hold(l.holder, o)
@@ -94,7 +99,7 @@ func (t *Table) MayList(session files.Session, dir files.Inode, now time.Time) b
 			return false
 		}
 	}
-	return t.holds < maxHolds/2 && t.isCalm(dir, session, now)
+	return t.holds < maxHolds/2 && !t.listed.isFull(dir) && t.isCalm(dir, session, now)
 }
 
 // isCalm reports whether other sessions are unlikely to change a directory's names soon.
@@ -119,6 +124,9 @@ func (l Lease) AddListing(dir files.Inode) bool {
 // AddTimes reports whether the node may keep the times of a directory that it was just allowed to keep. Those change
 // with the names, so the node then holds the directory's listing, although it may have none of its entries. A directory
 // that the node has only seen in a listing gets a smaller share of the node's holds.
+//
+// Without the times, each path through the directory takes a call. So they are leased even between occasional
+// changes, if the node can give them up without losing the rest of its cache.
 func (l Lease) AddTimes(dir files.Inode, onlyListed bool) bool {
 	t, o, most := l.table, listingOf(dir), maxNodeHolds
 	if onlyListed {
@@ -126,7 +134,9 @@ func (l Lease) AddTimes(dir files.Inode, onlyListed bool) bool {
 	}
 	_, held := l.holder.holds[o]
 	hasRoom := t.holds < maxHolds/2 && len(l.holder.holds) < most
-	if !held && !(hasRoom && t.isCalm(dir, l.node, l.now)) || !l.isCurrent(o) {
+	isWorthARecall := l.holder.confirms && !onlyListed && !t.changed[o].changes.isFrequent(l.now)
+	mayAdd := hasRoom && !t.listed.isFull(dir) && (isWorthARecall || t.isCalm(dir, l.node, l.now))
+	if !held && !mayAdd || !l.isCurrent(o) {
 		return false
 	}
 	t.hold(l.holder, o)

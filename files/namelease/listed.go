@@ -36,6 +36,9 @@ func (l *listedInodes) add(dir, inode files.Inode) bool {
 	return true
 }
 
+// isFull reports whether a listing may get no further page.
+func (l *listedInodes) isFull(dir files.Inode) bool { return len(l.inodes[dir]) >= maxListedEach }
+
 func (l *listedInodes) removeListing(dir files.Inode) {
 	for inode := range l.inodes[dir] {
 		l.dirs[inode] = slices.DeleteFunc(l.dirs[inode], func(other files.Inode) bool { return other == dir })

@@ -16,6 +16,8 @@ const (
 	maxNodeHolds = 1 << 15
 	// maxListed bounds the inodes in the listings that any node holds.
 	maxListed = 1 << 19
+	// maxListedEach bounds the inodes of one listing, apart from the last page. It is more than one node can cache.
+	maxListedEach = 1 << 17
 	// idleAfter is how long a node's state is kept after its lease has expired. It is shorter while the table is filling up.
 	idleAfter = time.Minute
 )
@@ -37,6 +39,7 @@ type Table struct {
 	// withheld has the objects that must not be leased because a change is pending, and when that restriction expires.
 	withheld  map[object]time.Time
 	contended map[files.Inode]backoff // by directory
+	detached  map[files.Inode]load    // by directory: the inodes that were taken out of its listing
 }
 
 // object is a directory's listing, or else the name and the attributes of an inode.
@@ -48,17 +51,30 @@ type object struct {
 func listingOf(dir files.Inode) object      { return object{dir, true} }
 func attributesOf(inode files.Inode) object { return object{inode, false} }
 
-// holder is the state of one node. A term is one generation of the node's cache, which is leased and
-// invalidated as a whole.
+// holder is the state of one node. A term is one generation of the node's cache, which is leased as a
+// whole.
 type holder struct {
 	term  uint64    // 0 from the end of one term until the next lease
 	until time.Time // when its lease ends
-	// holds has the objects of its term.
-	holds map[object]struct{}
+	// holds has the objects of its term, each with the number of the revocation that takes it away, or 0.
+	holds map[object]uint64
 
-	recalledAt time.Time // zero unless a change waits for its term to end
+	// confirms says that the node applies and confirms revocations, which a node of release 0.6.0 does not.
+	confirms bool
+	// confirmed counts the term's revocations that the node has confirmed, and revoked has all later ones, in order.
+	confirmed uint64
+	revoked   []object
+	ending    bool // the whole term is recalled
+
+	recalledAt time.Time // zero unless a change waits for the node
+	delays     load      // how long changes have waited for its confirmations
 	// It gets no lease before pausedUntil, and no listing before listsFrom.
 	pausedUntil, listsFrom time.Time
+}
+
+func (h *holder) holdsListing(dir files.Inode) bool {
+	_, held := h.holds[listingOf(dir)]
+	return held
 }
 
 // New returns a Table without leases. without is a rule that a simulation disables.
@@ -71,6 +87,7 @@ func New(without coherence.Rule) *Table {
 		changed:   map[object]lastChange{},
 		withheld:  map[object]time.Time{},
 		contended: map[files.Inode]backoff{},
+		detached:  map[files.Inode]load{},
 	}
 }
 
@@ -78,9 +95,12 @@ func (t *Table) hold(h *holder, o object) {
 	if _, held := h.holds[o]; !held {
 		t.holders[o]++
 		t.holds++
+		h.holds[o] = 0
 	}
-	h.holds[o] = struct{}{}
 }
+
+// hasRoom reports whether a node may get another hold.
+func (t *Table) hasRoom(h *holder) bool { return t.holds < maxHolds && len(h.holds) < maxNodeHolds }
 
 func (t *Table) release(h *holder, o object) {
 	delete(h.holds, o)
@@ -104,12 +124,13 @@ func (t *Table) endTerm(h *holder, now time.Time) {
 		h.backOff(now)
 	}
 	h.term, h.until, h.recalledAt = 0, now, time.Time{}
-	h.holds = map[object]struct{}{} // An emptied map would keep its memory.
+	h.confirmed, h.revoked, h.ending = 0, nil, false
+	h.holds = map[object]uint64{} // An emptied map would keep its memory.
 }
 
 // Recalled returns the term that a node should drop, or 0.
 func (t *Table) Recalled(session files.Session) (term uint64) {
-	if h := t.nodes[session]; h != nil && !h.recalledAt.IsZero() {
+	if h := t.nodes[session]; h != nil && h.ending {
 		return h.term
 	}
 	return 0
@@ -155,4 +176,5 @@ func (t *Table) Prune(durable files.Clock, now time.Time) {
 	}
 	maps.DeleteFunc(t.withheld, func(_ object, until time.Time) bool { return !now.Before(until) })
 	maps.DeleteFunc(t.contended, func(_ files.Inode, b backoff) bool { return now.Sub(b.until) > longestBackoff })
+	maps.DeleteFunc(t.detached, func(_ files.Inode, l load) bool { return !l.exceeds(0, now) })
 }

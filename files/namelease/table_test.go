@@ -27,14 +27,16 @@ type rig struct {
 	*Table
 	now     time.Time
 	durable files.Clock
+	// confirms says that the nodes apply revocations. Otherwise they run release 0.6.0.
+	confirms bool
 }
 
-func newRig() *rig { return &rig{New(""), time.Unix(1, 0), before} }
+func newRig() *rig { return &rig{Table: New(""), now: time.Unix(1, 0), durable: before} }
 
 func (r *rig) pass(d time.Duration) { r.now = r.now.Add(d) }
 
 func (r *rig) renew(n files.Session) (Lease, bool) {
-	return r.Renew(Reply{To: n, Clock: r.durable, ServesUntil: r.now.Add(time.Second)}, r.now)
+	return r.Renew(Reply{To: n, Clock: r.durable, ServesUntil: r.now.Add(time.Second), Confirms: r.confirms}, r.now)
 }
 
 // term returns that of a plain reply, or 0.

@@ -194,7 +194,7 @@ func TestNodesBackOffFromADirectoryThatKeepsChanging(t *testing.T) {
 		var recalls atomic.Int64
 		cell.SetFaults(filestest.Faults{Call: func(_ *filespb.Request, deliver delivery) (*filespb.Reply, error) {
 			reply, err := deliver()
-			if reply.GetRecalled() != nil {
+			if reply.GetRecalled() != nil || len(reply.GetLease().GetRevocations().GetListings()) > 0 {
 				recalls.Add(1)
 			}
 			return reply, err
@@ -237,6 +237,7 @@ func TestALargeDirectoryIsHeldInPartAndShuffledLookupsFetchNothing(t *testing.T)
 		}
 		expect(t, "the size after shuffled lookups", reader.conn.CachedNames(), 1)
 
+		time.Sleep(settleTime) // Lookups beside a listing would have all its pages cached.
 		for range 2 {
 			expect(t, "the entries", len(list(t, reader, files.RootInode, true)), 1+names)
 		}

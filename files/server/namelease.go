@@ -14,7 +14,7 @@ import (
 )
 
 // This file applies the decisions of package namelease, whose doc.go describes the protocol. A term is one
-// generation of a node's name cache, which is leased and recalled as a whole. A node guards an object by
+// generation of a node's name cache, which is leased as a whole. A node guards an object by
 // invalidating its own cached copy when it changes the object. A request that describes no cache gets no lease.
 
 // listedDirectory returns the directory whose listing a request asks for, or 0.
@@ -31,6 +31,8 @@ func (s *Server) read(r *filespb.Request) *filespb.Reply {
 	session, dir, now := files.Session(r.Session), listedDirectory(r), s.cfg.RT.LeaseNow()
 	s.mu.Lock()
 	known := s.sessions[session] != nil
+	s.noteDropped(r, now) // The node may just have given up what keeps it from getting the listing.
+	s.wakeWatches(s.leases.MakeRoom(dir, now))
 	mayList := dir != 0 && s.leases.MayList(session, dir, now)
 	s.mu.Unlock()
 	if !known {
@@ -80,12 +82,14 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 	}
 	described := namelease.Reply{
 		To: files.Session(r.Session), Clock: files.Clock(reply.Clock), ServesUntil: s.validUntil, ReadOnly: node.readOnly,
+		Confirms: r.Cache.Confirmed != nil,
 	}
 	lease, ok := s.leases.Renew(described, now)
 	if !ok {
 		return
 	}
-	out := &filespb.NameLease{Term: &filespb.Term{Epoch: s.epoch, Number: lease.Term}, Nanoseconds: int64(lease.Length)}
+	out := s.emptyLease(s.leases.Revocations(described.To))
+	out.Nanoseconds = int64(lease.Length)
 	for _, a := range directories {
 		if lease.AddDirectory(files.Inode(a.Inode)) {
 			out.Directories = append(out.Directories, a)
@@ -101,6 +105,18 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 		out.ExactTimes = leaseTimes(lease, r, reply, out)
 	}
 	reply.Lease = out
+}
+
+// emptyLease returns a lease that carries a term's revocations, and grants nothing yet.
+func (s *Server) emptyLease(r namelease.Revocations) *filespb.NameLease {
+	revoked := &filespb.Revocations{Count: r.Count}
+	for _, dir := range r.Listings {
+		revoked.Listings = append(revoked.Listings, uint64(dir))
+	}
+	for _, inode := range r.Inodes {
+		revoked.Inodes = append(revoked.Inodes, uint64(inode))
+	}
+	return &filespb.NameLease{Term: &filespb.Term{Epoch: s.epoch, Number: r.Term}, Revocations: revoked}
 }
 
 // leaseTimes leases the times of the directories in a reply where it can, and returns those directories. It leaves out
@@ -122,10 +138,14 @@ func leaseTimes(lease namelease.Lease, r *filespb.Request, reply *filespb.Reply,
 	return list
 }
 
-// noteDropped records the terms that a request reports as dropped by its node. The caller holds mu.
+// noteDropped records the terms and the objects that a request reports as dropped by its node. The caller holds mu.
 func (s *Server) noteDropped(r *filespb.Request, now time.Time) {
-	dropped := r.Cache.GetDropped()
-	if dropped.GetEpoch() == s.epoch && s.leases.Dropped(files.Session(r.Session), dropped.GetNumber(), now) {
+	session, dropped := files.Session(r.Session), r.Cache.GetDropped()
+	if dropped.GetEpoch() == s.epoch && s.leases.Dropped(session, dropped.GetNumber(), now) {
+		s.wakeChanges()
+	}
+	confirmed := r.Cache.GetConfirmed()
+	if confirmed.GetTerm().GetEpoch() == s.epoch && s.leases.Confirm(session, confirmed.GetTerm().GetNumber(), confirmed.GetCount(), now) {
 		s.wakeChanges()
 	}
 }
@@ -152,6 +172,15 @@ func (s *Server) recalled(r *filespb.Request) *filespb.Term {
 	return &filespb.Term{Epoch: s.epoch, Number: term}
 }
 
+// revoked returns the revocations that the node of a Watch has yet to confirm, or nil. The caller holds mu.
+func (s *Server) revoked(r *filespb.Request) *filespb.NameLease {
+	revocations := s.leases.Revocations(files.Session(r.Session))
+	if !revocations.Pending() || r.Cache == nil {
+		return nil
+	}
+	return s.emptyLease(revocations)
+}
+
 // changeOf describes what a request would change now. The caller holds mu.
 func (s *Server) changeOf(r *filespb.Request) namelease.Change {
 	c := s.state.ChangeOf(r)
@@ -176,19 +205,24 @@ func (s *Server) changeAfterLeases(ctx context.Context, describe func() nameleas
 			s.leases.Record(change, before, s.state.Clock(), now)
 			return nil
 		}
-		for _, session := range recall {
-			if node := s.sessions[session]; node != nil {
-				task.Notify(node.asked)
-			}
-		}
+		s.wakeWatches(recall)
 		if err := s.awaitTerms(ctx, wait); err != nil {
 			return err
 		}
 	}
 }
 
-// awaitTerms releases mu until a term has ended, or for at most d. It reacquires mu even if the simulator
-// kills the task.
+// wakeWatches makes the Watch of each session return. The caller holds mu.
+func (s *Server) wakeWatches(sessions []files.Session) {
+	for _, session := range sessions {
+		if node := s.sessions[session]; node != nil {
+			task.Notify(node.asked)
+		}
+	}
+}
+
+// awaitTerms releases mu until a node has answered a recall, or for at most d. It reacquires mu even if the
+// simulator kills the task.
 func (s *Server) awaitTerms(ctx context.Context, d time.Duration) error {
 	ended := s.termEnded
 	s.mu.Unlock()

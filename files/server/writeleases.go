@@ -104,12 +104,14 @@ func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 func (s *Server) watch(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	s.mu.Lock()
 	s.noteDropped(r, s.cfg.RT.LeaseNow())
-	node, recalled := s.sessions[files.Session(r.Session)], s.recalled(r)
+	node := s.sessions[files.Session(r.Session)]
+	// A node that does not confirm revocations would ask again at once.
+	hasRecall := s.recalled(r) != nil || r.Cache.GetConfirmed() != nil && s.revoked(r) != nil
 	s.mu.Unlock()
 	if node == nil { // The node learns from its next heartbeat that its session has ended.
 		return &filespb.Reply{}, s.cfg.RT.Sleep(ctx, retryInterval)
 	}
-	if recalled == nil {
+	if !hasRecall {
 		task.WaitFor(ctx, s.cfg.RT, node.asked, pollTime)
 	}
 	if err := s.ended(ctx); err != nil {
@@ -117,7 +119,7 @@ func (s *Server) watch(ctx context.Context, r *filespb.Request) (*filespb.Reply,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reply := &filespb.Reply{Recalled: s.recalled(r)}
+	reply := &filespb.Reply{Recalled: s.recalled(r), Lease: s.revoked(r)}
 	for _, list := range []map[uint64]*filespb.Wanted{node.wantedFiles, node.wantedDelegations} {
 		for _, file := range slices.Sorted(maps.Keys(list)) {
 			reply.Wanted = append(reply.Wanted, list[file])

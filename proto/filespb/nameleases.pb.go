@@ -81,8 +81,10 @@ type NameCache struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Dropped *Term                  `protobuf:"bytes,1,opt,name=dropped,proto3" json:"dropped,omitempty"` // it will never again use this term, or an earlier one
 	// If not 0, a List asks for a lease on its page, and a Lookup for its directory's listing if that has no more entries.
-	Entries       uint32   `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
-	Guarded       []uint64 `protobuf:"varint,3,rep,packed,name=guarded,proto3" json:"guarded,omitempty"` // it does not use these inodes during the request, and drops them afterwards
+	Entries uint32   `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
+	Guarded []uint64 `protobuf:"varint,3,rep,packed,name=guarded,proto3" json:"guarded,omitempty"` // it does not use these inodes during the request, and drops them afterwards
+	// If present, the node applies revocations. Name servers before release 0.7.0 refuse it.
+	Confirmed     *Confirmation `protobuf:"bytes,4,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,7 +140,129 @@ func (x *NameCache) GetGuarded() []uint64 {
 	return nil
 }
 
+func (x *NameCache) GetConfirmed() *Confirmation {
+	if x != nil {
+		return x.Confirmed
+	}
+	return nil
+}
+
+// Confirmation says that a node has applied the first revocations of a term.
+type Confirmation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          *Term                  `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Confirmation) Reset() {
+	*x = Confirmation{}
+	mi := &file_nameleases_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Confirmation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Confirmation) ProtoMessage() {}
+
+func (x *Confirmation) ProtoReflect() protoreflect.Message {
+	mi := &file_nameleases_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Confirmation.ProtoReflect.Descriptor instead.
+func (*Confirmation) Descriptor() ([]byte, []int) {
+	return file_nameleases_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Confirmation) GetTerm() *Term {
+	if x != nil {
+		return x.Term
+	}
+	return nil
+}
+
+func (x *Confirmation) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// Revocations has all objects of a term that were revoked, and for which the node's confirmation has not arrived.
+type Revocations struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"` // all revocations of the term so far, including the confirmed ones
+	Listings      []uint64               `protobuf:"varint,2,rep,packed,name=listings,proto3" json:"listings,omitempty"`
+	Inodes        []uint64               `protobuf:"varint,3,rep,packed,name=inodes,proto3" json:"inodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revocations) Reset() {
+	*x = Revocations{}
+	mi := &file_nameleases_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revocations) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revocations) ProtoMessage() {}
+
+func (x *Revocations) ProtoReflect() protoreflect.Message {
+	mi := &file_nameleases_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
+func (*Revocations) Descriptor() ([]byte, []int) {
+	return file_nameleases_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Revocations) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Revocations) GetListings() []uint64 {
+	if x != nil {
+		return x.Listings
+	}
+	return nil
+}
+
+func (x *Revocations) GetInodes() []uint64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return nil
+}
+
 // NameLease lets a node use all of a term for some time from the start of its call, and adds to the term.
+// In the reply to a Watch, it has only the term and its revocations.
 type NameLease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          *Term                  `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -146,13 +270,14 @@ type NameLease struct {
 	Directories   []*Attr                `protobuf:"bytes,3,rep,name=directories,proto3" json:"directories,omitempty"`
 	Listing       bool                   `protobuf:"varint,4,opt,name=listing,proto3" json:"listing,omitempty"`                                // the reply's entries
 	ExactTimes    []uint64               `protobuf:"varint,5,rep,packed,name=exact_times,json=exactTimes,proto3" json:"exact_times,omitempty"` // the directories in the reply whose times are leased too
+	Revocations   *Revocations           `protobuf:"bytes,6,opt,name=revocations,proto3" json:"revocations,omitempty"`                         // always present since release 0.7.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NameLease) Reset() {
 	*x = NameLease{}
-	mi := &file_nameleases_proto_msgTypes[2]
+	mi := &file_nameleases_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -164,7 +289,7 @@ func (x *NameLease) String() string {
 func (*NameLease) ProtoMessage() {}
 
 func (x *NameLease) ProtoReflect() protoreflect.Message {
-	mi := &file_nameleases_proto_msgTypes[2]
+	mi := &file_nameleases_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -177,7 +302,7 @@ func (x *NameLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameLease.ProtoReflect.Descriptor instead.
 func (*NameLease) Descriptor() ([]byte, []int) {
-	return file_nameleases_proto_rawDescGZIP(), []int{2}
+	return file_nameleases_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NameLease) GetTerm() *Term {
@@ -215,6 +340,13 @@ func (x *NameLease) GetExactTimes() []uint64 {
 	return nil
 }
 
+func (x *NameLease) GetRevocations() *Revocations {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
 var File_nameleases_proto protoreflect.FileDescriptor
 
 const file_nameleases_proto_rawDesc = "" +
@@ -222,18 +354,27 @@ const file_nameleases_proto_rawDesc = "" +
 	"\x10nameleases.proto\x12\x0fstrake.files.v1\x1a\x0efileattr.proto\"4\n" +
 	"\x04Term\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"p\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xad\x01\n" +
 	"\tNameCache\x12/\n" +
 	"\adropped\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\adropped\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\rR\aentries\x12\x18\n" +
-	"\aguarded\x18\x03 \x03(\x04R\aguarded\"\xcc\x01\n" +
+	"\aguarded\x18\x03 \x03(\x04R\aguarded\x12;\n" +
+	"\tconfirmed\x18\x04 \x01(\v2\x1d.strake.files.v1.ConfirmationR\tconfirmed\"O\n" +
+	"\fConfirmation\x12)\n" +
+	"\x04term\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\x04term\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"W\n" +
+	"\vRevocations\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1a\n" +
+	"\blistings\x18\x02 \x03(\x04R\blistings\x12\x16\n" +
+	"\x06inodes\x18\x03 \x03(\x04R\x06inodes\"\x8c\x02\n" +
 	"\tNameLease\x12)\n" +
 	"\x04term\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\x04term\x12 \n" +
 	"\vnanoseconds\x18\x02 \x01(\x03R\vnanoseconds\x127\n" +
 	"\vdirectories\x18\x03 \x03(\v2\x15.strake.files.v1.AttrR\vdirectories\x12\x18\n" +
 	"\alisting\x18\x04 \x01(\bR\alisting\x12\x1f\n" +
 	"\vexact_times\x18\x05 \x03(\x04R\n" +
-	"exactTimesB\x16Z\x14strake/proto/filespbb\x06proto3"
+	"exactTimes\x12>\n" +
+	"\vrevocations\x18\x06 \x01(\v2\x1c.strake.files.v1.RevocationsR\vrevocationsB\x16Z\x14strake/proto/filespbb\x06proto3"
 
 var (
 	file_nameleases_proto_rawDescOnce sync.Once
@@ -247,22 +388,27 @@ func file_nameleases_proto_rawDescGZIP() []byte {
 	return file_nameleases_proto_rawDescData
 }
 
-var file_nameleases_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_nameleases_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_nameleases_proto_goTypes = []any{
-	(*Term)(nil),      // 0: strake.files.v1.Term
-	(*NameCache)(nil), // 1: strake.files.v1.NameCache
-	(*NameLease)(nil), // 2: strake.files.v1.NameLease
-	(*Attr)(nil),      // 3: strake.files.v1.Attr
+	(*Term)(nil),         // 0: strake.files.v1.Term
+	(*NameCache)(nil),    // 1: strake.files.v1.NameCache
+	(*Confirmation)(nil), // 2: strake.files.v1.Confirmation
+	(*Revocations)(nil),  // 3: strake.files.v1.Revocations
+	(*NameLease)(nil),    // 4: strake.files.v1.NameLease
+	(*Attr)(nil),         // 5: strake.files.v1.Attr
 }
 var file_nameleases_proto_depIdxs = []int32{
 	0, // 0: strake.files.v1.NameCache.dropped:type_name -> strake.files.v1.Term
-	0, // 1: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
-	3, // 2: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2, // 1: strake.files.v1.NameCache.confirmed:type_name -> strake.files.v1.Confirmation
+	0, // 2: strake.files.v1.Confirmation.term:type_name -> strake.files.v1.Term
+	0, // 3: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
+	5, // 4: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
+	3, // 5: strake.files.v1.NameLease.revocations:type_name -> strake.files.v1.Revocations
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_nameleases_proto_init() }
@@ -277,7 +423,7 @@ func file_nameleases_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_nameleases_proto_rawDesc), len(file_nameleases_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -8,7 +8,7 @@
 //	            when the lookup began. In a cache, that is the version that was closed, unless its node renamed it earlier.
 //	F-open      An open file stays readable, unless a session has expired.
 //	F-names     The operations on names are linearizable.
-//	F-cached    No node misses a new name in a quiet directory, which it caches, once that name is known anywhere.
+//	F-cached    No node misses a new name or owner in a quiet directory, which it caches, once that is known anywhere.
 //	F-turns     Of the nodes that append to one file, or write different bytes of one, none loses or moves another's record.
 //	            The appends are in real-time order. That also holds for the write-back of a block that was read long before.
 //	F-locks     The grants and releases of advisory locks are linearizable. A lock may also end with its node's session.

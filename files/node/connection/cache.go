@@ -33,6 +33,16 @@ func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply))
 	return reply, nil
 }
 
+// readAhead is [namecache.Cache.ReadAhead].
+func (c *Conn) readAhead(r *filespb.Request) *filespb.Request {
+	if r.GetLookup() == nil || c.index != nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cache.ReadAhead(r.GetLookup(), c.cfg.RT.LeaseNow())
+}
+
 // describeCache adds the description of the cache to a request that is about to be sent.
 func (c *Conn) describeCache(r *filespb.Request) {
 	c.mu.Lock()

@@ -25,6 +25,12 @@ func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*files
 	if reply, err := c.answerFromCache(r, install); reply != nil {
 		return reply, err
 	}
+	if ahead := c.readAhead(r); ahead != nil {
+		_, _ = c.callServer(ctx, ahead, nil) // If it fails, the request's own call reports why.
+		if reply, err := c.answerFromCache(r, install); reply != nil {
+			return reply, err
+		}
+	}
 	return c.callServer(ctx, r, install)
 }
 

@@ -37,6 +37,10 @@ func withoutFeatures(r *filespb.Request) error {
 		create.Umask = 0
 		r.Op = &filespb.Request_Create{Create: create}
 	}
+	if r.Cache.GetConfirmed() != nil {
+		r.Cache = proto.CloneOf(r.Cache)
+		r.Cache.Confirmed = nil
+	}
 	r.Features = 0
 	return nil
 }

@@ -69,7 +69,7 @@ func (c *Conn) Unmark(clock files.Clock) {
 }
 
 // Watch waits until the name server recalls something from this node, or until its long poll times out. It
-// drops the cached names if the name server recalls them, and the next Watch confirms the drop.
+// drops the cached names that the name server recalls, and the next Watch confirms the drop.
 func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	c.mu.Lock()
 	r := &filespb.Request{Session: uint64(c.session), Cache: c.cache.Dropped(), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
@@ -83,8 +83,8 @@ func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if reply.Recalled != nil && files.Session(r.Session) == c.session {
-		c.cache.Recall(reply.Recalled)
+	if files.Session(r.Session) == c.session {
+		c.cache.Recall(reply, c.cfg.RT.LeaseNow())
 	}
 	return reply, nil
 }
