@@ -36,12 +36,17 @@ bench-export: build ## a checkpoint's export as safetensors beside that in PyTor
 	  $(if $(CASES),--cases $(CASES)) $(if $(GIB),--gib $(GIB)) $(if $(RANKS),--ranks $(RANKS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
-	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
+	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)|$(DIRECTORY_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
 NAME_BENCHMARKS = Benchmark(Tree|TreeWithACLs|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
 bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
 	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
+
+DIRECTORY_BENCHMARKS = Benchmark(BusyNeighbor|LargeListing|HugeDirectory)$$
+bench-directories: build ## stats beside another node's changes, ls -l of a large directory, and filling a huge one; needs root: [LISTED=100000] [FILES=1000000] [RUN=benchmark]
+	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(DIRECTORY_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args \
+	  -directory.listed=$(or $(LISTED),100000) -directory.created=$(or $(FILES),1000000)
 
 bench-network: build ## inference beside a checkpoint on a shaped link, with marks and with enforcement; needs root: [COUNT=1]
 	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \

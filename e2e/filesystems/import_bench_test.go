@@ -14,8 +14,6 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench"
-	"strake/files/fusemount"
-	"strake/files/mount"
 	"strake/files/node"
 	"strake/files/paths"
 	"strake/internal/layout"
@@ -69,23 +67,16 @@ func (p *processes) installPackage() (modules []module) {
 // BenchmarkImport counts the calls of a fresh mount while Python imports a package. They include those that renew the
 // lease, and leave out the heartbeats.
 func BenchmarkImport(b *testing.B) {
-	p, counted, dir := startProcesses(b, 6), &link{}, b.TempDir()
+	p := startProcesses(b, 6)
 	p.installPackage()
-	fs, err := node.Open(b.Context(), node.Config{RT: task.Real, Log: quiet, Cell: through{p.dial().Internal().Files(), counted}, Name: layout.VolumeName{Volume: "fs"}})
-	must(b, err)
-	m, err := mount.Start(fs, dir, mount.Options{Options: fusemount.Options{Name: "fs", Logger: quiet}})
-	must(b, err)
-	defer func() {
-		must(b, m.Unmount())
-		<-m.Done()
-		must(b, fs.Close(b.Context()))
-	}()
-	for _, name := range []string{"cold", "repeated"} {
-		counted.calls.Store(0)
-		modules := p.importFrom(dir)
-		b.ReportMetric(float64(counted.calls.Load())/float64(len(modules)), name+"-calls/module")
-		b.ReportMetric(float64(len(modules)), "modules")
-	}
+	p.withCountedMount(func(dir string, counted *link) {
+		for _, name := range []string{"cold", "repeated"} {
+			counted.calls.Store(0)
+			modules := p.importFrom(dir)
+			b.ReportMetric(float64(counted.calls.Load())/float64(len(modules)), name+"-calls/module")
+			b.ReportMetric(float64(len(modules)), "modules")
+		}
+	})
 }
 
 // BenchmarkManyImports reports the CPU time of the name server's process while many new nodes import a package at once.
