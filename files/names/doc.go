@@ -18,7 +18,7 @@
 //	l inode                TARGET
 //	t inode NAME           [VALUE: an extended attribute]
 //	c number               {ACL: see package acl}
-//	p project              {top directory, limit of bytes, limit of names: the quota of a directory}
+//	p project              {top directory, limit of bytes, limit of names, 1 if it shares files: the quota of a directory}
 //	q project dir          {NAME: the inodes after that name have yet to be labelled}
 //	x inode end            count, volume, address, born: an extent, by the block after it
 //	o version inode        dir, NAME: the files of a cache, oldest first

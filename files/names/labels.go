@@ -49,7 +49,14 @@ func (s *State) projectBelow(dir *inode) files.Project {
 // label adds an inode to a project, unless it has one. Only a file with several names can have another. It reports whether
 // the inode has changed. The caller stores the inode.
 func (s *State) label(in *inode, id files.Project) (changed bool) {
-	if id == 0 || s.labelOf(in) != 0 {
+	switch label := s.labelOf(in); {
+	case id == 0 || label == id:
+		return false
+	case label != 0:
+		if p := s.project(id); !p.sharesFiles {
+			p.sharesFiles = true
+			s.put(projectKey(id), p.encode())
+		}
 		return false
 	}
 	in.project = id

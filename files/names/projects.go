@@ -17,15 +17,23 @@ type project struct {
 	id           files.Project
 	top          files.Inode
 	bytes, names uint64 // 0 is no limit
+	// sharesFiles says that a file below it also had a name in another project, which counts it.
+	sharesFiles bool
 }
 
 func projectKey(id files.Project) string { return pack(projects, uint64(id)) }
 
-func (p project) encode() string { return pack("", uint64(p.top), p.bytes, p.names) }
+func (p project) encode() string {
+	value := pack("", uint64(p.top), p.bytes, p.names)
+	if p.sharesFiles {
+		return pack(value, 1)
+	}
+	return value
+}
 
 func projectOf(key, value string) project {
 	k, v := keyDecoder(key), decoder{value}
-	return project{id: files.Project(k.number()), top: v.inode(), bytes: v.number(), names: v.number()}
+	return project{id: files.Project(k.number()), top: v.inode(), bytes: v.number(), names: v.number(), sharesFiles: v.number() != 0}
 }
 
 func (v *View) project(id files.Project) project {
@@ -97,15 +105,34 @@ func (s *State) addProject(dir *inode, reply *filespb.Reply) syscall.Errno {
 	case s.IndexFull() || s.NoRoom:
 		return syscall.ENOSPC
 	}
-	dir.project, dir.hasQuota = s.Books.UnusedProject(), true
-	s.putInode(dir)
-	if s.hasRows(entryPrefix(dir.number)) {
-		s.put(unlabelledKey(dir.project, dir.number), "")
-	}
+	s.beginWalk(dir)
 	return 0
 }
 
+// beginWalk gives the top directory of a project an ID that no inode has, and queues it. The caller stores the project.
+func (s *State) beginWalk(top *inode) {
+	top.project, top.hasQuota = s.Books.UnusedProject(), true
+	s.putInode(top)
+	if s.hasRows(entryPrefix(top.number)) {
+		s.put(unlabelledKey(top.project, top.number), "")
+	}
+}
+
+// recountSharers ends a transaction that has deleted a project, whose files may have names in others. A walk cannot
+// tell which of those it has visited, unless they get new labels.
+func (s *State) recountSharers() {
+	for _, p := range s.projects() {
+		if top, errno := s.inode(p.top); p.sharesFiles && errno == 0 {
+			s.deleteProject(p.id)
+			s.beginWalk(&top)
+			p.id, p.sharesFiles = top.project, false
+			s.put(projectKey(p.id), p.encode())
+		}
+	}
+}
+
 func (s *State) deleteProject(id files.Project) {
+	s.deletedProject = true
 	s.delete(projectKey(id))
 	for _, row := range s.rows(unlabelledPrefix(id), "", all) {
 		s.delete(row.Key)

@@ -40,11 +40,12 @@ type State struct {
 	// lapsed is not undone with a transaction, so it changes only when the transaction can no longer fail.
 	lapsed lapse.Table
 
-	author       files.Session // the session whose kernel already knows of the current change, or 0
-	checksQuotas bool          // as in the current request
-	now          int64         // the time of the current request, in Unix nanoseconds
-	log          []byte        // the encoded entries of all transactions since Take
-	undo         []kv.Entry    // the entries that reverse the current transaction, in the order of its changes
+	author         files.Session // the session whose kernel already knows of the current change, or 0
+	checksQuotas   bool          // as in the current request
+	deletedProject bool          // by the current transaction
+	now            int64         // the time of the current request, in Unix nanoseconds
+	log            []byte        // the encoded entries of all transactions since Take
+	undo           []kv.Entry    // the entries that reverse the current transaction, in the order of its changes
 }
 
 // NewState returns a State that continues from a View.
@@ -91,6 +92,7 @@ func (s *State) apply(e kv.Entry) {
 func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 	before, logged := s.header, len(s.log)
 	s.undo, s.acls.released = s.undo[:0], s.acls.released[:0]
+	s.deletedProject = false
 	s.clock++
 	errno := change()
 	if errno != 0 {
@@ -99,6 +101,9 @@ func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 		}
 		s.log = s.log[:logged]
 	} else {
+		if s.deletedProject {
+			s.recountSharers()
+		}
 		s.deleteUnusedACLs()
 		s.invalidateLapsedOnChange()
 		s.noteChanges()

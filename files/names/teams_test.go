@@ -276,3 +276,22 @@ func TestRowsOfVersion3AreUnderstood(t *testing.T) {
 		t.Error("Check misses a lost ACL")
 	}
 }
+
+func TestAFileInTwoQuotasCountsForTheSecondOnceTheFirstIsGone(t *testing.T) {
+	s := newTree(1)
+	first, second := s.mkdir(files.RootInode, "first"), s.mkdir(files.RootInode, "second")
+	s.ln(s.make(first, "file", syscall.S_IFIFO).Attr.Inode, s.mkdir(second, "sub"), "file")
+	for _, dir := range []uint64{first, second} {
+		s.limit(&filespb.SetDirectoryQuota{Inode: dir, Names: new(uint64(9))})
+		for s.LabelSome(10) {
+		}
+	}
+	s.failOver()
+	s.rm(first, "file", false)
+	s.rm(files.RootInode, "first", true)
+	for s.LabelSome(10) {
+	}
+	if list := s.DirectoryQuotas(); s.namesCounted(second) != 2 || len(list) != 1 || list[0].Balance.LimitNames != 9 || len(s.Check()) > 0 {
+		t.Errorf("%v counts %d names: %v", list, s.namesCounted(second), s.Check())
+	}
+}
