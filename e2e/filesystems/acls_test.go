@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -73,7 +74,7 @@ type aclRig struct {
 	fs     *node.FS
 }
 
-func newACLRig(t *testing.T) aclRig {
+func newACLRig(t *testing.T, cacheNames time.Duration) aclRig {
 	if os.Getuid() != 0 {
 		skiptest.Missing(t, "it needs root")
 	}
@@ -86,7 +87,7 @@ func newACLRig(t *testing.T) aclRig {
 	}
 	_, err := c.Dial().CreateFileSystem(t.Context(), "fs", client.FileSystemOptions{Size: 1 << 30})
 	must(t, err)
-	mountTwice(t, c, dir, 0)
+	mountTwice(t, c, dir, cacheNames)
 	r.fs, err = node.Open(t.Context(), node.Config{RT: task.Real, Log: quiet, Cell: c.Dial().Internal().Files(), Name: layout.VolumeName{Volume: "fs"}})
 	must(t, err)
 	t.Cleanup(func() { must(t, r.fs.Close(context.Background())) })
@@ -187,7 +188,7 @@ func protectionOf(path string) string {
 }
 
 func TestUsersGetTheSameAnswersOnEveryNodeAsOnALocalFileSystem(t *testing.T) {
-	rig := newACLRig(t)
+	rig := newACLRig(t, 0)
 	accounts := []account{
 		logIn(t, paths.User{Umask: 0o022}),
 		logIn(t, paths.User{UID: ada, GID: team, Umask: 0o022}),
@@ -233,7 +234,7 @@ func TestProgramsCopyACLsInAndOut(t *testing.T) {
 			skiptest.Missing(t, "it needs "+program)
 		}
 	}
-	rig := newACLRig(t)
+	rig := newACLRig(t, 0)
 	const script = `set -euxo pipefail; cd "$0"; A=$1 B=$2
 		mkdir -p tree/team; echo private > tree/secret; echo plain > tree/team/plain; chmod 600 tree/secret
 		setfacl -m u:1001:r tree/secret; setfacl -m g:2000:rwx -dm g:2000:rwx tree/team
@@ -255,7 +256,7 @@ func TestProgramsCopyACLsInAndOut(t *testing.T) {
 
 // The kernel keeps an inode's ACL through the lookup of a name that it does not hold yet.
 func TestARevokedACLDoesNotApplyThroughAnotherHardLink(t *testing.T) {
-	rig, user := newACLRig(t), logIn(t, paths.User{UID: ada, GID: team})
+	rig, user := newACLRig(t, 0), logIn(t, paths.User{UID: ada, GID: team})
 	a, b := rig.mounts[0], rig.mounts[1]
 	sharedWith := func(uid uint32) []byte {
 		return []byte(acl.New(acl.Entry{Tag: acl.Owner, Rights: 6}, acl.Entry{Tag: acl.NamedUser, ID: uid, Rights: 4},
@@ -265,4 +266,15 @@ func TestARevokedACLDoesNotApplyThroughAnotherHardLink(t *testing.T) {
 	must(t, user.do(func() error { return unix.Access(b+"/first", unix.R_OK) }))
 	must(t, unix.Setxattr(a+"/first", acl.AccessName, sharedWith(bob), 0))
 	fails(t, user.do(func() error { return unix.Access(b+"/second", unix.R_OK) }), syscall.EACCES)
+}
+
+func TestAnOpenThroughCachedNamesMeetsADirectorysNewRights(t *testing.T) {
+	rig, user := newACLRig(t, time.Hour), logIn(t, paths.User{UID: ada, GID: team})
+	for i := range 5 { // Each round may be saved by a notice that comes in time.
+		a, b := fmt.Sprint(rig.mounts[0], "/", i), fmt.Sprint(rig.mounts[1], "/", i)
+		open := func() error { return openCall(os.O_RDONLY, 0).system(b + "/file") }
+		must(t, errors.Join(os.Mkdir(a, 0o755), os.WriteFile(a+"/file", nil, 0o644), user.do(open), user.do(open)))
+		must(t, os.Chmod(a, 0o700))
+		fails(t, user.do(open), syscall.EACCES)
+	}
 }

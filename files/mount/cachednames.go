@@ -128,7 +128,7 @@ func (c *inodes) settled(number files.Inode) bool {
 }
 
 // verifyCached makes the lookups that the kernel may have skipped before a thread's open. It
-// reports whether every cached path to an inode still leads there, and to a file with the
+// reports whether every cached path to an inode still leads there, through directories with the rights and to a file with the
 // attributes that the kernel has seen. dirs are as for skippedLookups.
 //
 // The kernel retries an open only once after ESTALE, and the mount recognizes the retry by its thread ID.
@@ -154,6 +154,9 @@ func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.
 			return false, nil
 		}
 		changed := ofFile && (coherenceAttrs(seen).Differ(coherenceAttrs(a)) || a.HasXattrs != seen.HasXattrs)
+		if _, last := f.inodes.last(skipped.inode); isDirectory(last) { // The kernel has checked the caller's rights by these.
+			changed = a.Protection() != last.Protection()
+		}
 		if err != nil || a.Inode != skipped.inode || changed {
 			return false, err
 		}
