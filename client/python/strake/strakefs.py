@@ -255,7 +255,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             return
         plain = isinstance(source, str) and isinstance(target, str) and not maxdepth and not self._is_pattern(source)
         if not plain or source.partition("/")[0] != target.partition("/")[0]:
-            self._move_by_copying(path1, path2, recursive or plain and self.isdir(source), maxdepth, options)
+            self._move_by_copying(path1, path2, recursive or plain and self.isdir(source), maxdepth)
             return
         if str(path2).endswith("/") or self.isdir(target):
             target += "/" + source.rpartition("/")[2]
@@ -266,14 +266,13 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         except errors.Error as error:
             if error.errno != errno.EXDEV:
                 raise
-            self._move_by_copying(path1, path2, self.isdir(source), None, options)
+            self._move_by_copying(path1, path2, self.isdir(source), None)
 
-    def _move_by_copying(
-        self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None, options: dict[str, Any],
-    ) -> None:
+    def _move_by_copying(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> None:
         if recursive:
             self._refuse_to_lose_links(self._strip_protocol(path1), maxdepth)
-        super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, keep_mode=True)
+        self.rm(path1, recursive=recursive)
 
     def _refuse_to_lose_links(self, sources: Any, maxdepth: int | None) -> None:
         """A move by copying would remove the links that a copy leaves out."""
@@ -287,16 +286,28 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
     def _rename(self, source: str, target: str) -> None:
         self._call("fs.rename", source, changes=True, to=self._params(target)["path"])
 
-    def cp_file(self, path1: str, path2: str, **options: Any) -> None:
+    def cp_file(self, path1: str, path2: str, keep_mode: bool = False, **options: Any) -> None:
         info = self.info(path1)
         if info["type"] == "directory":
+            if keep_mode and not self.exists(path2):
+                self.makedirs(self._parent(path2), exist_ok=True)
+                self._call("fs.mkdir", path2, changes=True, mode=self._mode_for_copy(path1) | stat.S_IRWXU)
             self.makedirs(path2, exist_ok=True)
             return
         same_fs = self._params(path1)["name"] == self._params(path2)["name"]
         if same_fs and self.exists(path2) and self.info(path2)["ino"] == info["ino"]:
             raise shutil.SameFileError(f"{path1} and {path2} are the same file")
-        with self.open(path1, "rb") as source, self.open(path2, "wb") as target:
-            shutil.copyfileobj(source, target, _COPY_BYTES)
+        exact_mode = self._mode_for_copy(path1) if keep_mode else None
+        with self.open(path1, "rb") as source:
+            if keep_mode and self.isfile(path2):  # If it were overwritten in place, it would keep its own mode.
+                self._remove(path2)
+            with self.open(path2, "wb", exact_mode=exact_mode) as target:
+                shutil.copyfileobj(source, target, _COPY_BYTES)
+
+    def _mode_for_copy(self, path: str) -> int:
+        """A copy has no ACL. The group's bits of a file that has one are its mask, which the group must not get."""
+        entry = self._call("fs.stat", path, follow=True)
+        return int(entry["mode"]) & (0o707 if entry.get("has_acl") else 0o777)
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
         with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
@@ -304,7 +315,8 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
     def _open(
         self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True,
-        cache_type: str | None = None, cache_options: Record | None = None, **options: Any,
+        cache_type: str | None = None, cache_options: Record | None = None, exact_mode: int | None = None,
+        **options: Any,
     ) -> io.IOBase:
         access = mode.replace("b", "")
         if not re.fullmatch(r"[rwxa]\+?", access):
@@ -319,16 +331,18 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
                 raise errors.InvalidArgumentError(f"open {path}: a transaction only replaces files", 'use mode "wb"')
             temporary = f"{self._parent(path)}/.strake-{uuid.uuid4().hex}"
         try:
-            handle = self._handle(temporary or path, access)
+            handle = self._handle(temporary or path, access, exact_mode)
         except errors.NotFoundError:
             if access == "r+" or not self.auto_mkdir or not self._parent(path):
                 raise
             self.makedirs(self._parent(path), exist_ok=True)
-            handle = self._handle(temporary or path, access)
+            handle = self._handle(temporary or path, access, exact_mode)
         return writable_file(self, path, handle, access, temporary)
 
-    def _handle(self, path: str, access: str) -> FileHandle:
-        params = {**self._params(path), "access": access, **({} if access[0] == "r" else _new_mode(0o666))}
+    def _handle(self, path: str, access: str, exact_mode: int | None = None) -> FileHandle:
+        params = {**self._params(path), "access": access}
+        if access[0] != "r":
+            params |= _new_mode(0o666) if exact_mode is None else {"mode": exact_mode}
         cell = resolve("", self._cell)[0]
         handle = FileHandle(cell, params, method="fs.open", exclusive=access != "r", timeout=self._timeout)
         handle.name = path

@@ -281,19 +281,21 @@ def test_a_cache_drops_the_file_of_a_killed_process(fs, name, opener):
         assert fs.cat(f"{name}/half") == b"whole"
 
 
-def default_acl(*entries):
+OWNER, GROUP, NAMED_GROUP, MASK, OTHERS = 0x01, 0x04, 0x08, 0x10, 0x20
+
+
+def encode_acl(*entries):
     """Encode entries of a tag, rights and an ID as Linux does."""
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 
 def test_a_default_acl_takes_the_place_of_the_umask(fs, here, mounts, name):
     directory = f"{mounts[0]}/{name}"
-    owner, group, named_group, mask, others = 0x01, 0x04, 0x08, 0x10, 0x20
     former = os.umask(0o077)
     try:
         fs.pipe(f"{here}/private", b"")
-        os.setxattr(directory, "system.posix_acl_default", default_acl(
-            (owner, 7, -1), (group, 0, -1), (named_group, 7, 2000), (mask, 7, -1), (others, 0, -1)))
+        os.setxattr(directory, "system.posix_acl_default", encode_acl(
+            (OWNER, 7, -1), (GROUP, 0, -1), (NAMED_GROUP, 7, 0), (MASK, 7, -1), (OTHERS, 0, -1)))
         fs.pipe(f"{here}/sub/shared", b"")
     finally:
         os.umask(former)
@@ -313,3 +315,21 @@ def test_mv_copies_across_the_border_of_a_quota(fs, runs, here, name):
     with pytest.raises(OSError) as refusal:
         fs.mv(f"{here}/excess", f"{here}/team")
     assert refusal.value.errno == errno.EDQUOT and fs.cat(f"{here}/excess") == b"kept"
+
+
+@pytest.mark.parametrize("way", ["across a quota", "by a pattern"])
+def test_a_move_that_copies_opens_no_file_to_others(fs, runs, here, mounts, name, way):
+    directory = f"{mounts[0]}/{name}"
+    modes = {"sub": 0o700, "sub/private": 0o600, "program": 0o755, "with-acl": 0o640}
+    fs.pipe({f"{here}/from/tree/{path}": b"data" for path in list(modes)[1:]} | {f"{here}/to/tree/program": b"old"})
+    os.setxattr(f"{directory}/from/tree/with-acl", "system.posix_acl_access", encode_acl(
+        (OWNER, 6, -1), (GROUP, 0, -1), (NAMED_GROUP, 4, 0), (MASK, 4, -1), (OTHERS, 0, -1)))
+    for path, mode in modes.items():
+        os.chmod(f"{directory}/from/tree/{path}", mode)
+    if way == "across a quota":
+        command("fs", "quota", "set", runs, "--dir", f"{name}/to", "--names", "9")
+        fs.mv(f"{here}/from/tree", f"{here}/to")
+    else:
+        fs.mv(f"{here}/from/tree/*", f"{here}/to/tree/", recursive=True)
+    moved = {path: os.stat(f"{directory}/to/tree/{path}").st_mode & 0o777 for path in modes}
+    assert moved == modes | {"with-acl": 0o600}

@@ -32,10 +32,11 @@ type Entry struct {
 	Mtime   int64  `json:"mtime_ns"`
 	Ctime   int64  `json:"ctime_ns"`
 	Version uint64 `json:"version"`
+	HasACL  bool   `json:"has_acl,omitempty"`
 }
 
 func entryOf(name []byte, a node.Attr) Entry {
-	return Entry{name, uint64(a.Inode), a.Mode, a.UID, a.GID, a.Size, a.Mtime, a.Ctime, uint64(a.Version)}
+	return Entry{name, uint64(a.Inode), a.Mode, a.UID, a.GID, a.Size, a.Mtime, a.Ctime, uint64(a.Version), a.AccessACL != ""}
 }
 
 // walk runs an operation on a path. If the file system turns out to be removed, it tries the one that now has its name.
