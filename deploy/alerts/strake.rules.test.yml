@@ -128,8 +128,8 @@ tests:
             exp_annotations: {summary: "cell a: tenant vision has used over 90 % of its quota of charged_bytes", action: "strake tenant show vision", runbook_url: "docs/runbook.md#straketenantnearquota"}
   - interval: 1m
     input_series:
-      - {series: 'strake_fs_usage{cell="a",file_system="default/home",kind="directory",id="1",path="/vision",what="bytes"}', values: '50 50 95x70'}
-      - {series: 'strake_fs_quota{cell="a",file_system="default/home",kind="directory",id="1",path="/vision",what="bytes"}', values: '100x72'}
+      - {series: 'strake_fs_usage{cell="a",file_system="default/home",kind="directory",path="/vision",what="bytes"}', values: '50 50 95x70'}
+      - {series: 'strake_fs_quota{cell="a",file_system="default/home",kind="directory",path="/vision",what="bytes"}', values: '100x72'}
       - {series: 'strake_fs_usage{cell="a",file_system="default/home",kind="user",id="1001",what="names"}', values: '50 50 100x70'}
       - {series: 'strake_fs_quota{cell="a",file_system="default/home",kind="user",id="1001",what="names"}', values: '100x72'}
       - {series: 'strake_fs_usage{cell="a",file_system="default/home",kind="group",id="1001",what="names"}', values: '50x72'}
@@ -141,7 +141,7 @@ tests:
       - alertname: StrakeFileQuotaNear
         eval_time: 65m
         exp_alerts:
-          - exp_labels: {severity: ticket, cell: a, file_system: default/home, kind: directory, id: "1", path: /vision, what: bytes}
+          - exp_labels: {severity: ticket, cell: a, file_system: default/home, kind: directory, path: /vision, what: bytes}
             exp_annotations: {summary: "cell a: directory /vision in default/home has used over 90 % of its quota of bytes", action: "strake fs quota ls default/home", runbook_url: "docs/runbook.md#strakefilequotanear"}
           - exp_labels: {severity: ticket, cell: a, file_system: default/home, kind: user, id: "1001", what: names}
             exp_annotations: {summary: "cell a: user 1001 in default/home has used over 90 % of its quota of names", action: "strake fs quota ls default/home", runbook_url: "docs/runbook.md#strakefilequotanear"}

@@ -84,7 +84,7 @@ func TestEachKindOfQuotaOfAFileSystemIsAMetric(t *testing.T) {
 		want := map[string]float64{
 			"usage default/fs 7 user  names": 2, "quota default/fs 7 user  names": 10,
 			"usage default/fs 8 group  bytes": 3, "quota default/fs 8 group  bytes": 4096,
-			"usage default/fs 1 directory /team\uFFFD names": 1, "quota default/fs 1 directory /team\uFFFD names": 5,
+			`usage default/fs  directory "/team\xff" names`: 1, `quota default/fs  directory "/team\xff" names`: 5,
 		}
 		if !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)

@@ -58,6 +58,9 @@ type Shown struct {
 // Show converts a balance.
 func Show(b *filespb.Balance) Shown {
 	a := AccountOf(b.Account)
+	if a.Kind == filespb.Account_DIRECTORY { // Its ID can change, and a path identifies it.
+		a.ID = 0
+	}
 	return Shown{a.KindName(), a.ID, b.UsedBytes, b.LimitBytes, b.Names, b.LimitNames}
 }
 

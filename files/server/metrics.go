@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
-	"strings"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -39,20 +39,24 @@ func (m quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 func (m quotaMetrics) Collect(out chan<- prometheus.Metric) {
 	for name, s := range m.host.serving() {
 		for _, b := range s.fullestAccounts() {
-			m.collectAccount(out, name, quota.Show(b), "")
+			m.collectAccount(out, name, quota.Show(b), strconv.FormatUint(uint64(b.Account.Id), 10), "")
 		}
 		for _, q := range s.directoryQuotas() {
-			m.collectAccount(out, name, quota.Show(q.Balance), strings.ToValidUTF8(string(q.Path), "\uFFFD"))
+			path := string(q.Path)
+			if !utf8.ValidString(path) {
+				path = strconv.Quote(path)
+			}
+			m.collectAccount(out, name, quota.Show(q.Balance), "", path)
 		}
 	}
 }
 
-func (m quotaMetrics) collectAccount(out chan<- prometheus.Metric, fileSystem string, q quota.Shown, path string) {
+func (m quotaMetrics) collectAccount(out chan<- prometheus.Metric, fileSystem string, q quota.Shown, id, path string) {
 	collect := func(what string, used, limit uint64) {
 		if limit == 0 {
 			return
 		}
-		labels := []string{fileSystem, q.Kind, strconv.FormatUint(uint64(q.ID), 10), path, what}
+		labels := []string{fileSystem, q.Kind, id, path, what}
 		out <- prometheus.MustNewConstMetric(m.usage, prometheus.GaugeValue, float64(used), labels...)
 		out <- prometheus.MustNewConstMetric(m.limit, prometheus.GaugeValue, float64(limit), labels...)
 	}

@@ -104,7 +104,7 @@ func TestADirectorysQuotaIsSetListedAndShownByDf(t *testing.T) {
 		refuses 1 "cross-device" ln a/outside "a/teams/ml team/link"
 		mv a/outside "a/teams/ml team/moved"
 		refuses 1 "quota exceeded" dd if=/dev/zero of=b/large bs=1M count=3
-		refuses 0 '"name": "/teams/ml team"' strake fs quota ls runs -o json
+		refuses 0 '"path": "/teams/ml team"' strake fs quota ls runs -o json
 		refuses 0 '"kind": "directory"' strake fs quota ls ./b/data -o json
 
 		refuses 1 "cannot lie inside another" strake fs quota set runs --dir teams --bytes 1G
@@ -113,6 +113,7 @@ func TestADirectorysQuotaIsSetListedAndShownByDf(t *testing.T) {
 		refuses 1 "not a directory" strake fs quota set runs --dir "teams/ml team/moved" --bytes 1G
 		refuses 1 "size of the file system" strake fs quota set runs --dir / --bytes 1G
 		refuses 1 "a cache has no quotas" strake fs quota set kv --dir / --bytes 1G
+		refuses 1 "with / or ./" strake fs quota ls a/teams
 		refuses 1 "no quota of its own" strake fs quota rm runs --dir teams
 		refuses 2 "exactly one" strake fs quota set runs --dir teams --user 1 --names 1
 		strake fs quota rm runs --dir "teams/ml team"

@@ -18,6 +18,7 @@ import (
 	"strake/files/quota"
 	"strake/internal/errnos"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"
 )
@@ -84,15 +85,15 @@ func (a *app) printDirectoryQuota(name, dir string, q *filespb.DirectoryQuota) e
 	if q != nil {
 		dir, now = string(q.Path), quota.Show(q.Balance)
 	}
-	out := map[string]any{"file_system": name, "kind": "directory", "id": now.ID, "path": dir, "quota_bytes": now.QuotaBytes, "quota_names": now.QuotaNames,
+	out := map[string]any{"file_system": name, "kind": "directory", "path": dir, "quota_bytes": now.QuotaBytes, "quota_names": now.QuotaNames,
 		"used_bytes": now.UsedBytes, "names": now.Names}
 	return a.Print(out, func(w io.Writer) {
 		if q == nil {
 			fmt.Fprintf(w, "%s in %s has no quota now\n", cli.Printable(dir), name)
 			return
 		}
-		fmt.Fprintf(w, "quota of %s in %s: bytes %s, names %s; it has %s and %d names\n", cli.Printable(dir), name,
-			bytesLimitText(now.QuotaBytes), namesLimitText(now.QuotaNames), sizeText(now.UsedBytes), now.Names)
+		fmt.Fprintf(w, "quota of %s in %s: bytes %s, names %s; it has %s and %s\n", cli.Printable(dir), name,
+			bytesLimitText(now.QuotaBytes), namesLimitText(now.QuotaNames), sizeText(now.UsedBytes), layout.CountText(int(now.Names), "name", "names"))
 	})
 }
 
@@ -104,8 +105,8 @@ func directoryQuotas(ctx context.Context, cell *client.Cell, fs client.FileSyste
 	}
 	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_ListDirectoryQuotas{ListDirectoryQuotas: &filespb.ListDirectoryQuotas{}}})
 	for _, q := range reply.GetDirectoryQuotas() {
-		list = append(list, listedQuota{Shown: quota.Show(q.Balance), Name: string(q.Path), Counting: q.Counting})
+		list = append(list, listedQuota{Shown: quota.Show(q.Balance), Path: string(q.Path), Counting: q.Counting})
 	}
-	slices.SortFunc(list, func(x, y listedQuota) int { return strings.Compare(x.Name, y.Name) })
+	slices.SortFunc(list, func(x, y listedQuota) int { return strings.Compare(x.Path, y.Path) })
 	return list, err == nil
 }

@@ -25,7 +25,8 @@ A limit of 0 is none, which exempts a user from the default. A limit that is not
 
 The path of --dir begins at the top of the file system, not at a mount point. The directory may be in
 use, and the command waits until its files are counted. It must not lie inside or above another directory
-with a quota. Names cannot be renamed or linked into or out of it, so mv copies them.`
+with a quota. Names cannot be renamed or linked into or out of it, so mv copies them. That
+holds until "strake fs quota rm", even if both limits are 0.`
 
 func (a *app) quotaCommand() *cobra.Command {
 	return cli.Group("quota", "limit the space of a file system's users, groups and directories", a.quotaSetCommand(), a.quotaListCommand(), a.quotaRemoveCommand())

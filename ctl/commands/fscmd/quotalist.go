@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -29,8 +30,9 @@ quotas, and the quota that counts that directory. That needs no credentials.`
 // listedQuota is a row of strake fs quota ls.
 type listedQuota struct {
 	quota.Shown
-	// Name is a directory's path, or what this machine's /etc/passwd or /etc/group has. It may be empty.
-	Name string `json:"name"`
+	Name string `json:"name"` // empty unless this machine's /etc/passwd or /etc/group has it
+	// Path is that of a directory. A mount does not show it, because it may lie above the mount's top.
+	Path string `json:"path,omitempty"`
 	// Counting says that the usage of a directory still lacks some of the files that were there before its quota.
 	Counting bool `json:"counting,omitempty"`
 }
@@ -82,6 +84,9 @@ func askBalances(ctx context.Context, cell *client.Cell, fs client.FileSystemInf
 // when a standby's replica is promoted.
 func (a *app) listQuotas(ctx context.Context, cell *client.Cell, name string) error {
 	fs, err := cell.FileSystem(ctx, name)
+	if errs.KindOf(err) == errs.NotFound && strings.Contains(name, "/") {
+		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("give a name that `strake fs ls` lists, or begin the path of a mounted directory with / or ./")
+	}
 	if err != nil {
 		return err
 	}
@@ -114,9 +119,12 @@ func named(list []quota.Shown) (listed []listedQuota) {
 func (a *app) printQuotas(list []listedQuota, usageKnown bool) error {
 	var rows [][]string
 	for _, q := range list {
-		name, id, used, count := cli.Printable(q.Name), fmt.Sprint(q.ID), sizeText(q.UsedBytes), fmt.Sprint(q.Names)
+		name, id, used, count := cli.Printable(cmp.Or(q.Name, q.Path)), fmt.Sprint(q.ID), sizeText(q.UsedBytes), fmt.Sprint(q.Names)
 		if q.Kind == "default" || q.Kind == "directory" {
 			id = "-"
+		}
+		if q.Kind == "directory" && name == "" {
+			name = "(this one, or one above it)"
 		}
 		if q.Counting {
 			used, count = "over "+used, "over "+count
