@@ -136,9 +136,9 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 	if len(names) < 8 {
 		t.Errorf("only %v in the rules", names)
 	}
-	// These exist only with TLS, with a policy or a standby, or on an agent.
+	// These exist only with TLS, with a policy, a standby or a quota in a file system, or on an agent.
 	conditional := []string{"strake_certificate_expiry_timestamp_seconds", "strake_archive_age_seconds", "strake_archive_interval_seconds", "strake_policy_failing",
-		"strake_standby_lag_seconds", "strake_standby_interval_seconds", "strake_standby_failing",
+		"strake_standby_lag_seconds", "strake_standby_interval_seconds", "strake_standby_failing", "strake_fs_usage", "strake_fs_quota",
 		"strake_agent_stall_seconds_total", "strake_agent_read_seconds_total"}
 	for _, name := range names {
 		if served[name] == nil && !slices.Contains(conditional, name) {

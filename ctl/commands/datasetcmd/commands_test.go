@@ -27,6 +27,7 @@ import (
 	"strake/ctl/commands/tenantcmd"
 	"strake/ctl/commands/volumecmd"
 	"strake/ctl/devcell"
+	"strake/files"
 	"strake/internal/skiptest"
 	"strake/node/agent"
 	"strake/node/mounthelper"
@@ -44,14 +45,27 @@ func TestMain(m *testing.M) {
 		os.Exit(mounthelper.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	if os.Getenv(asProgram) != "" {
-		self, _ := os.Executable()
-		if version, err := os.ReadFile(filepath.Join(filepath.Dir(self), "version")); err == nil && os.Args[1] == "version" {
-			fmt.Printf(`{"version":%q}`, version) // A copy of the program acts as another release.
+		if os.Args[1] == "version" {
+			printVersion()
+			return
+		}
+		if self, _ := os.Executable(); filepath.Base(self) == "true" { // A copy under that name only knows its version.
 			return
 		}
 		os.Exit(program.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
+}
+
+// printVersion stands in for strake version. A copy of the program acts as the earlier release in the file "version" beside it.
+func printVersion() {
+	self, _ := os.Executable()
+	format := files.FormatVersion
+	release, err := os.ReadFile(filepath.Join(filepath.Dir(self), "version"))
+	if err == nil {
+		format = files.LinksFormat
+	}
+	fmt.Printf(`{"version":%q,"formats":{"file-system":%d}}`, release, format)
 }
 
 func must(t testing.TB, err error) {

@@ -213,11 +213,12 @@ def upgrade():
 
 
 def restart_with_true(directory):
-    """Asks a mount to restart with the program `true`, and returns its reply."""
+    """Asks a mount to restart with a program that only prints its version, and returns the mount's reply."""
+    program = os.path.abspath(shutil.copy(shutil.which("strake"), "true"))
     with socket.socket(socket.AF_UNIX) as request:
         device = os.stat(directory).st_dev
         request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
-        request.sendall(json.dumps({"program": shutil.which("true")}).encode())
+        request.sendall(json.dumps({"program": program}).encode())
         return request.recv(1000)
 
 
@@ -268,6 +269,8 @@ def releases_before_0_6_0():
     assert refused.returncode == 1 and b"only as far as 0.6.0" in refused.stderr, refused
     assert read("b/file") == b"before after"
     write("other/version", b"0.6.0")
+    refused = strake("remount", "b", program=other, check=False)
+    assert refused.returncode == 1 and b"does not support ACLs" in refused.stderr, refused
     assert remount("a") == old
 
 
