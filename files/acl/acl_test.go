@@ -93,6 +93,7 @@ func TestTheTextIsThatOfGetfacl(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(shared))
 	f.Fuzz(func(t *testing.T, value []byte) {
+		_ = new(ACL).UnmarshalText(value) // It must not panic.
 		list, errno := Parse(value)
 		if errno != 0 {
 			return
