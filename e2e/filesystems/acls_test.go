@@ -160,7 +160,9 @@ func randomCall(r *rand.Rand, ofDirectory bool) fileCall {
 		remove := map[bool]func(string) error{false: unix.Unlink, true: unix.Rmdir}[ofDirectory]
 		return fileCall{"remove", remove, func(ctx context.Context, w paths.Walker, path string) error { return w.Remove(ctx, path) }}
 	case n < 10: // It moves the name up by one level.
-		to := func(path string) string { return filepath.Join(filepath.Dir(filepath.Dir(path)), filepath.Base(path)+"-moved") }
+		to := func(path string) string {
+			return filepath.Join(filepath.Dir(filepath.Dir(path)), filepath.Base(path)+"-moved")
+		}
 		return fileCall{"rename", func(path string) error { return unix.Rename(path, to(path)) },
 			func(ctx context.Context, w paths.Walker, path string) error { return w.Rename(ctx, path, to(path)) }}
 	case n < 12:
