@@ -84,6 +84,7 @@ func (s *Sim) playFiles() {
 func (s *Sim) takeOverFiles() {
 	s.files.Resting = true
 	s.healAndKill(nil)
+	s.replaceLostDevices()
 	s.asChecker(func(x *workload.Script) { s.files.TakeOver(x.Client.Cell) })
 }
 

@@ -45,6 +45,22 @@ func (s *Sim) limitSpace() {
 	})
 }
 
+// replaceLostDevices does what an operator must do in a full cell: writes that lack room wait for a server that is down
+// until its devices are replaced.
+func (s *Sim) replaceLostDevices() {
+	for _, c := range s.chunks {
+		if !c.lost || !s.features.full {
+			continue
+		}
+		s.Rare("a lost device replaced in a full cell")
+		s.meta.submit(state.ChangeDevices{Change: state.RemoveDevice, Devices: []layout.DeviceID{c.device}}, func(r state.Result) {
+			if r.Err != nil {
+				s.Fail("replace device %d: %v", c.device, r.Err)
+			}
+		})
+	}
+}
+
 // freeRoom returns the space that is available for new data in a settled cell, in bytes with parity.
 func (s *Sim) freeRoom() int64 {
 	if s.features.quota {

@@ -123,7 +123,8 @@ func TestFileSystemSeeds(t *testing.T) {
 		"a file read after a restore", "a file named as lost after a restore", "files salvaged from a damaged index",
 		"a holder killed", "a name server killed under a holder", "a lock passed to another node", "a lock passed on after its session ended",
 		"a change refused after a lost lock", "a wait for a lock given up", "an append after another node's", "a block merged with another node's",
-		"uncommitted lines kept through a crash", "a write repeated after a crash", "a lookup by a node of a replaced name server"})
+		"uncommitted lines kept through a crash", "a write repeated after a crash", "a lookup by a node of a replaced name server",
+		"a rename refused at the border of a quota", "the usage of a directory's quota compared with its tree", "a lost device replaced in a full cell"})
 }
 
 func runSeeds(t *testing.T, o Options, usual uint64, mustReach []string) {
