@@ -51,6 +51,7 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 	if err != nil && f.table.IsCache { // The close must not publish a part of the file.
 		f.lose(err)
 	}
+	f.checkLostLockOwners() // Until it has run, a crash loses the file's changes.
 	f.noteChanged(arrived, piece)
 	return err
 }

@@ -226,6 +226,21 @@ func TestALostLockCostsOnlyTheChangesOfItsProgram(t *testing.T) {
 	})
 }
 
+func TestAWriteDuringWhichAnotherProgramLosesItsLockWouldSurviveACrash(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		ctx, fs := call.WithCaller(t.Context(), call.Caller{Thread: 2}), openNode(t, cell)
+		lock, log := create(t, fs, "lock", ""), create(t, fs, "log", "")
+		must(t, lock.Lock(ctx, exclusiveBy(1), thread(1), node.NoWait))
+		must(t, log.WriteAfter(ctx, []byte("unrelated"), func() {
+			isolate(cell, fs, false, func() { tryLock(t, openName(t, openNode(t, cell), "lock", false), exclusiveBy(1), nil) })
+			time.Sleep(pastExpiry)
+		}))
+		if e := log.Exposure(); !e.Logged {
+			t.Errorf("a crash would lose the write: %+v", e)
+		}
+	})
+}
+
 func TestWithoutAMarginAFullCellRefusesFurtherWritesAndLosesNothing(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx, fs, content := t.Context(), openNode(t, cell), strings.Repeat("x", redo.MaxBytes/2)
