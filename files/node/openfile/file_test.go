@@ -376,3 +376,22 @@ func appendThroughOutdatedWriter(t *testing.T, failure errs.Kind) {
 		sees(t, fs, "log", []byte("one two"))
 	})
 }
+
+func TestACreationWhoseReplyIsLateKeepsWhatTheNodeHasWrittenMeanwhile(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		fs := openNode(t, cell)
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			reply, err := deliver()
+			if r.GetCreate() != nil {
+				other := openName(t, fs, "file", true)
+				writeText(t, other, "first and second", 0)
+				must(t, other.Close(t.Context()))
+				time.Sleep(2 * heartbeatInterval)
+			}
+			return reply, err
+		}})
+		h := create(t, fs, "file", "FIRST")
+		must(t, h.Close(t.Context()))
+		sees(t, openNode(t, cell), "file", []byte("FIRST and second"))
+	})
+}

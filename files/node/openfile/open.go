@@ -206,9 +206,14 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	t.countCreation(1)
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {
-		h = t.adopt(reply)
-		h.f.isNew = t.UsesLeases() // Deferred attributes need a write lease.
+		if _, overtaken := t.lockedAt[files.Inode(reply.Attr.Inode)]; !overtaken {
+			h = t.adopt(reply)
+			h.f.isNew = t.UsesLeases() // Deferred attributes need a write lease.
+		}
 	})
+	if err == nil && h == nil { // The file may no longer be empty, and the node may have given its lock up.
+		h, err = t.Reopen(ctx, files.Inode(reply.Attr.Inode), true)
+	}
 	return h, reply.GetHolder(), err
 }
 

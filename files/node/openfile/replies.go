@@ -33,10 +33,11 @@ func (t *Table) Remember(current attrs.Attr, reply *filespb.Reply) {
 	}
 }
 
-// forgetOldReplies drops the lookups that are too old for an open, and the commits that every call in flight has seen.
+// forgetOldReplies drops the lookups that are too old for an open, and the commits and locks that every call in flight has seen.
 // The caller holds mu.
 func (t *Table) forgetOldReplies(seen files.Clock) {
 	now := t.RT.Now()
 	maps.DeleteFunc(t.recent, func(_ files.Inode, l lookedUp) bool { return now.Sub(l.at) > recentAge })
 	maps.DeleteFunc(t.committed, func(_ files.Inode, a attrs.Attr) bool { return a.Version <= seen })
+	maps.DeleteFunc(t.lockedAt, func(_ files.Inode, at files.Clock) bool { return at <= seen })
 }

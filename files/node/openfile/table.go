@@ -61,6 +61,9 @@ type Table struct {
 	// committed holds the results of the node's own commits, for as long as a call that began before one is in flight.
 	// The reply to such a call may be older than the commit, and arrive after the file is closed.
 	committed map[files.Inode]attrs.Attr
+	// lockedAt likewise has the clocks of the write locks that the node has taken during creations. The reply to a
+	// creation may arrive after another program has found the file and changed it.
+	lockedAt map[files.Inode]files.Clock
 
 	// lostLockHolders lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
 	// so a reader may keep it after releasing mu.
@@ -80,6 +83,7 @@ func New(cfg Config, mu *sync.Mutex) *Table {
 	return &Table{
 		Config:    cfg,
 		ctx:       cfg.Tasks.Context(),
+		lockedAt:  map[files.Inode]files.Clock{},
 		reporting: task.NewSemaphore(cfg.RT, 1),
 		mu:        mu,
 		files:     map[files.Inode]*file{},

@@ -86,6 +86,9 @@ func (f *file) keepRemoved() {
 // tookLock handles the reply that grants the file's write lock. The caller holds mu.
 func (f *file) tookLock(reply *filespb.Reply) {
 	version := files.Clock(reply.Attr.Version)
+	if t := f.table; t.creating > 0 {
+		t.lockedAt[f.inode] = files.Clock(reply.Clock)
+	}
 	f.newest = 0 // no version is newer than the one that comes with the lock
 	if f.interrupted != nil {
 		f.reconcile(reply)
