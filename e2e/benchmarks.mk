@@ -43,7 +43,7 @@ NAME_BENCHMARKS = Benchmark(Tree|TreeWithACLs|ShuffledReads|WritersBesideReaders
 bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
 	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
 
-DIRECTORY_BENCHMARKS = Benchmark(BusyNeighbor|LargeListing|HugeDirectory)$$
+DIRECTORY_BENCHMARKS = Benchmark(BusyNeighbor|LargeListing|HugeDirectory|FullDirectory)$$
 bench-directories: build ## stats beside another node's changes, ls -l of a large directory, and filling a huge one; needs root: [LISTED=100000] [FILES=1000000] [RUN=benchmark]
 	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(DIRECTORY_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args \
 	  -directory.listed=$(or $(LISTED),100000) -directory.created=$(or $(FILES),1000000)

@@ -100,20 +100,25 @@ func eachSecond(b *testing.B, work func(round int) error) (stop func()) {
 	}
 }
 
-// BenchmarkLargeListing counts the calls of a fresh mount while programs stat every name of a large directory. The
-// target for ls -l of 100,000 names is at most 500.
-func BenchmarkLargeListing(b *testing.B) {
-	p := startProcesses(b, 6)
-	fs := p.node(p.dial())
-	dir, err := fs.Mkdir(b.Context(), files.RootInode, "large", 0o755, node.Creator{})
-	must(b, err)
-	must(b, inParallel(files.Slots, func(first int) (err error) {
-		for i := first; i < *listedNames && err == nil; i += files.Slots {
-			_, err = fs.Mknod(b.Context(), dir.Inode, fmt.Sprintf("sample%07d", i), syscall.S_IFIFO|0o644, node.Creator{})
+// fillDirectory creates a directory with many names, far faster than a mount can.
+func (p *processes) fillDirectory(name string, count int) {
+	fs, ctx := p.node(p.dial()), p.b.Context()
+	dir, err := fs.Mkdir(ctx, files.RootInode, name, 0o755, node.Creator{})
+	must(p.b, err)
+	must(p.b, inParallel(files.Slots, func(first int) (err error) {
+		for i := first; i < count && err == nil; i += files.Slots {
+			_, err = fs.Mknod(ctx, dir.Inode, fmt.Sprintf("sample%07d", i), syscall.S_IFIFO|0o644, node.Creator{})
 		}
 		return err
 	}))
 	time.Sleep(restTime)
+}
+
+// BenchmarkLargeListing counts the calls of a fresh mount while programs stat every name of a large directory. The
+// target for ls -l of 100,000 names is at most 500.
+func BenchmarkLargeListing(b *testing.B) {
+	p := startProcesses(b, 6)
+	p.fillDirectory("large", *listedNames)
 	for _, program := range []struct{ name, script string }{
 		{"ls-l", "ls -l large"},
 		{"list-then-stat", `python3 -c 'import os; [os.lstat("large/" + name) for name in os.listdir("large")]'`},
@@ -144,5 +149,28 @@ func BenchmarkHugeDirectory(b *testing.B) {
 		b.Logf("files a second in each tenth: %.0f", rates)
 		b.ReportMetric(time.Since(began).Minutes(), "minutes")
 		b.ReportMetric(rates[9]/rates[0], "last/first")
+	})
+}
+
+// BenchmarkFullDirectory compares the two ends of BenchmarkHugeDirectory in turns, so that a change in the machine's speed
+// affects both. One cell is empty. The other has a directory that is full already, and a mount that has seen all its names.
+func BenchmarkFullDirectory(b *testing.B) {
+	const turns, each = 9, 2000
+	empty, full := startProcesses(b, 6), startProcesses(b, 6)
+	empty.fillDirectory("huge", 0)
+	full.fillDirectory("huge", *createdNames)
+	empty.withMounts(1, nil, func(emptyDirs []string) {
+		full.withMounts(1, nil, func(fullDirs []string) {
+			full.script(fullDirs[0]+"/huge", "ls -U | xargs stat --format= >/dev/null")
+			var results []figures
+			for turn := range turns {
+				f, script := figures{}, fmt.Sprintf("seq -f sample%d-%%.0f %d | xargs touch", turn, each)
+				f.time("empty", func() { empty.script(emptyDirs[0]+"/huge", script) })
+				f.time("full", func() { full.script(fullDirs[0]+"/huge", script) })
+				results = append(results, f)
+			}
+			b.ReportMetric(each/median(results, "empty"), "empty-files/s")
+			b.ReportMetric(each/median(results, "full"), "full-files/s")
+		})
 	})
 }
