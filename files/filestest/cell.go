@@ -47,6 +47,7 @@ type Cell struct {
 	rt      task.Runtime
 	without coherence.Rule
 	bytes   uint64
+	cache   bool
 
 	mu      sync.Mutex // guards all below, and the volumes
 	volumes map[string]*volume
@@ -57,6 +58,13 @@ type Cell struct {
 // New returns a cell with an empty file system of the given size, and starts its name server.
 func New(t *testing.T, bytes uint64) *Cell {
 	c := &Cell{t: t, rt: task.Real, bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
+	c.StartServer()
+	return c
+}
+
+// NewCache is New for a file system in cache mode.
+func NewCache(t *testing.T, bytes uint64) *Cell {
+	c := &Cell{t: t, rt: task.Real, bytes: bytes, cache: true, volumes: map[string]*volume{Index: newVolume()}}
 	c.StartServer()
 	return c
 }
@@ -134,7 +142,7 @@ type leader struct {
 }
 
 func (l leader) GetFileSystem(context.Context, *filespb.GetFileSystemRequest, ...grpc.CallOption) (*filespb.FileSystem, error) {
-	return &filespb.FileSystem{Id: ID, Tenant: Tenant, Name: Name, SizeBytes: l.cell.bytes, Server: &filespb.NameServer{}, Format: files.FormatVersion}, nil
+	return &filespb.FileSystem{Id: ID, Tenant: Tenant, Name: Name, SizeBytes: l.cell.bytes, Cache: l.cell.cache, Server: &filespb.NameServer{}, Format: files.FormatVersion}, nil
 }
 
 func (l leader) ReportFileSystem(_ context.Context, r *filespb.ReportFileSystemRequest, _ ...grpc.CallOption) (*filespb.ReportFileSystemReply, error) {
@@ -149,7 +157,7 @@ func (l leader) ReportFileSystem(_ context.Context, r *filespb.ReportFileSystemR
 	if r.Epoch != c.volumes[Index].epoch {
 		return nil, errFenced()
 	}
-	return &filespb.ReportFileSystemReply{SizeBytes: c.bytes, Format: files.FormatVersion}, nil
+	return &filespb.ReportFileSystemReply{SizeBytes: c.bytes, Cache: c.cache, Format: files.FormatVersion}, nil
 }
 
 func (leader) Overdraw(context.Context, *filespb.OverdrawRequest, ...grpc.CallOption) (*filespb.OverdrawReply, error) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -391,6 +392,28 @@ func TestACreationWhoseReplyIsLateKeepsWhatTheNodeHasWrittenMeanwhile(t *testing
 			return reply, err
 		}})
 		h := create(t, fs, "file", "FIRST")
+		must(t, h.Close(t.Context()))
+		sees(t, openNode(t, cell), "file", []byte("FIRST and second"))
+	})
+}
+
+func TestACachesNewInodeWhoseReplyIsLateKeepsWhatTheNodeHasWrittenMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cell := filestest.NewCache(t, fileSystemBytes)
+		fs := openNode(t, cell)
+		must(t, create(t, fs, "file", "old").Close(t.Context()))
+		var delayed atomic.Bool
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			reply, err := deliver()
+			if r.GetOpen().GetWrite() && !delayed.Swap(true) {
+				other := openName(t, fs, "file", true)
+				writeText(t, other, "first and second", 0)
+				must(t, other.Close(t.Context()))
+			}
+			return reply, err
+		}})
+		h := openName(t, fs, "file", true)
+		writeText(t, h, "FIRST", 0)
 		must(t, h.Close(t.Context()))
 		sees(t, openNode(t, cell), "file", []byte("FIRST and second"))
 	})

@@ -144,9 +144,12 @@ func (f *file) openLocked(ctx context.Context, o opening) (h *Handle, err error)
 		return nil, err
 	}
 	defer f.busy.Release()
-	err = f.lock(ctx, o.truncate, func(renumbered *filespb.Reply) { h = t.adopt(renumbered) })
-	if h != nil {
-		return h, nil
+	var renumbered *filespb.Reply
+	t.countCreation(1)
+	err = f.lock(ctx, o.truncate, func(reply *filespb.Reply) { renumbered, h = reply, t.adopt(reply) })
+	t.countCreation(-1)
+	if renumbered != nil {
+		return t.orReopen(ctx, h, renumbered)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,8 +169,12 @@ func (f *file) addWriter() *Handle {
 	return &Handle{f: f, write: true, losses: f.losses}
 }
 
-// adopt opens the new inode in a reply, whose lock the name server has given to the node. The caller holds mu.
+// adopt opens the new inode in a reply, whose lock the name server has given to the node. It returns nil if
+// another program has locked the file first, because the reply may then be outdated. The caller holds mu.
 func (t *Table) adopt(reply *filespb.Reply) *Handle {
+	if _, overtaken := t.lockedAt[files.Inode(reply.Attr.Inode)]; overtaken {
+		return nil
+	}
 	f := t.hold(files.Inode(reply.Attr.Inode))
 	f.load(reply)
 	f.gainLock()
@@ -175,6 +182,14 @@ func (t *Table) adopt(reply *filespb.Reply) *Handle {
 	h := f.addWriter()
 	h.keep(leasetime.Save)
 	return h
+}
+
+// orReopen returns what adopt has made of a reply, or else opens the file like one that exists.
+func (t *Table) orReopen(ctx context.Context, adopted *Handle, reply *filespb.Reply) (*Handle, error) {
+	if adopted != nil {
+		return adopted, nil
+	}
+	return t.Reopen(ctx, files.Inode(reply.Attr.Inode), true)
 }
 
 // CreateFile creates a regular file and opens it for writing. In a cache it fails with EBUSY if the name belongs
@@ -206,13 +221,12 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	t.countCreation(1)
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {
-		if _, overtaken := t.lockedAt[files.Inode(reply.Attr.Inode)]; !overtaken {
-			h = t.adopt(reply)
+		if h = t.adopt(reply); h != nil {
 			h.f.isNew = t.UsesLeases() // Deferred attributes need a write lease.
 		}
 	})
-	if err == nil && h == nil { // The file may no longer be empty, and the node may have given its lock up.
-		h, err = t.Reopen(ctx, files.Inode(reply.Attr.Inode), true)
+	if err == nil {
+		h, err = t.orReopen(ctx, h, reply)
 	}
 	return h, reply.GetHolder(), err
 }

@@ -68,7 +68,7 @@ type Table struct {
 	// lostLockHolders lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
 	// so a reader may keep it after releasing mu.
 	lostLockHolders []advisory.Program
-	creating        int // counts the calls in flight that create a file
+	creating        int // counts the calls in flight that may create an inode
 	users           users
 
 	growth      int64 // the blocks by which open files have grown since their commits
