@@ -221,7 +221,8 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	t.countCreation(1)
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {
-		if h = t.adopt(reply); h != nil {
+		h = t.adopt(reply)
+		if h != nil {
 			h.f.isNew = t.UsesLeases() // Deferred attributes need a write lease.
 		}
 	})
