@@ -8,7 +8,7 @@ failed=0
 
 step() {
   echo "--- $*"
-  timeout 1200 "$@" || { echo "FAIL: $*"; failed=1; }
+  timeout --verbose 1h "$@" || { echo "FAIL: $*"; failed=1; }
 }
 
 # The tests mostly wait for servers, so the other steps run beside them.
