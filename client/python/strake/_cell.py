@@ -305,6 +305,11 @@ def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
             f"{url!r} is in a file system, and this call takes a volume or a dataset",
             "open it with fsspec, or make a dataset of it with `strake dataset import`",
         )
+    if re.match(r"(\.\.?|~)?/[^@]", url):
+        raise errors.InvalidArgumentError(
+            f"{url!r} is a local path, and this call takes a name in the cell",
+            "write NAME@TAG, or make a dataset of the files with `strake dataset import`",
+        )
     before, at, after = re.sub("^strake://?", "", url).partition("@")  # pathlib drops one of the slashes
     snapshot, _, path = after.partition("/")
     parts = before.split("/")

@@ -181,6 +181,12 @@ def test_a_colon_before_the_tag_gets_a_hint(typed):
         strake.Dataset(typed)
 
 
+@pytest.mark.parametrize("typed", ["./model", "../model", "/data/model", "~/model"])
+def test_a_local_path_is_not_taken_for_a_name(typed):
+    with pytest.raises(strake.InvalidArgumentError, match="is a local path"):
+        strake.Dataset(typed)
+
+
 def test_fsspec_finds_a_package_that_is_not_installed():
     code = "import fsspec, strake; fsspec.filesystem('strake')"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=os.path.dirname(strake.__path__[0]))

@@ -470,3 +470,18 @@ def test_the_computed_order_is_unrelated_to_positions_neighbours_and_other_epoch
 def test_an_unknown_order_is_refused():
     with pytest.raises(strake.InvalidArgumentError, match="order='random'"):
         DistributedSampler(range(3), order="random")
+
+
+@pytest.mark.parametrize("position", [20, 100])
+def test_going_back_before_the_loaded_epoch_warns(position, recwarn):
+    state = {**DistributedSampler(range(100)).state_dict(), "epoch": 1, "position": position}
+    for epoch in 1, 2:
+        resumed(state).set_epoch(epoch)
+    assert not recwarn.list
+    with pytest.warns(UserWarning, match="state is from epoch 1.*set_epoch.0.*sampler.epoch"):
+        resumed(state).set_epoch(0)
+
+
+def test_a_dict_that_is_no_state_is_refused():
+    with pytest.raises(strake.InvalidArgumentError, match="not a sampler's state.*'sampler'"):
+        resumed({"sampler": DistributedSampler(range(100)).state_dict()})

@@ -85,6 +85,9 @@ class MixtureSampler(DistributedSampler):
                 "call set_epoch before the first pass, and count on from there",
             )
 
+    def _note_discarded_state(self, epoch: int) -> None:
+        """Do nothing, because set_epoch carries a loaded state over to any epoch."""
+
     def _awaits_resumed_pass(self) -> bool:
         """Return whether a state is loaded, and no pass has begun since, either here or in another process."""
         is_elsewhere = self._bypassed_by or self._unseen.epoch_of_workers is not None or get_worker_info()

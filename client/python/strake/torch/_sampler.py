@@ -15,6 +15,7 @@ import torch
 import torch.utils.data
 
 from .. import errors
+from .._diagnostics import warn
 from .._frameworks.accelerate import Prepared, calling_prepared
 from .._frameworks.job import called_by_lightning, process_group
 from .._frameworks.loader import is_stateful, replayed_batches, smallest_batch
@@ -123,12 +124,20 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
         self._epoch_counter = self._epoch_counter.after_set_epoch(epoch)
         if self._epoch_counter.epoch != self.epoch:
+            if self._resuming and self._epoch_counter.epoch < self.epoch:
+                self._note_discarded_state(epoch)
             self.epoch = self._epoch_counter.epoch
             self._reset(self._first_position(self.epoch), resuming=False)
         prepared = calling_prepared()  # This may be the only call that a bypassed sampler gets.
         self._bypassed_by = prepared if prepared and not prepared.reads else None
         if prepared and prepared.ranks > 1:
             self._leaves_division_to(prepared)  # fails on all ranks if it fails on rank 0
+
+    def _note_discarded_state(self, epoch: int) -> None:
+        warn(
+            f"the sampler's loaded state is from epoch {self.epoch}, but set_epoch({epoch}) discards it, so samples "
+            "will repeat; to resume, start the loop at sampler.epoch"
+        )
 
     def __len__(self) -> int:
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
@@ -361,6 +370,10 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
         A state saved between epochs works with any dataset. One saved within an epoch needs the same samples.
         """
+        if not {"seed", "epoch", "position", "size"} <= state.keys():
+            raise errors.InvalidArgumentError(
+                f"this is not a sampler's state: it has the keys {list(state)}", "pass what state_dict returned",
+            )
         seed, _ = _fingerprint.split_seed(state["seed"])
         epoch, position = state["epoch"], state["position"]
         if _is_within_epoch(state):
