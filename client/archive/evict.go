@@ -100,7 +100,7 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 		case tag.Kind != format.KindTag:
 			return tag, errs.New(errs.InvalidArgument, "", "only tags can be evicted").WithHint("archive it without --evict, then remove it with `strake snapshot rm`")
 		case len(tag.Holds) > 0:
-			return tag, errs.New(errs.Busy, "", "it is held by %s", tag.Holds[0]).WithHint("release the hold with `strake tag release`")
+			return tag, errs.New(errs.Busy, "", "it is held by %s", tag.Holds[0]).WithHint("release the hold with `strake tag release VOLUME@TAG --by HOLDER`")
 		case len(tag.Clones) > 0 && strings.HasPrefix(tag.Name, tag.Clones[0]+"@"):
 			return tag, errs.New(errs.Busy, "", "its volume builds on it, after a rollback").
 				WithHint("evict or remove the snapshots that were taken since, and run `strake volume flatten %s`", tag.Clones[0])

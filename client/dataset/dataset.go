@@ -206,7 +206,7 @@ func (d *Dataset) ReadAt(ctx context.Context, file Entry, p []byte, offset int64
 }
 
 func (d *Dataset) notRegular(e Entry) error {
-	err := d.errorf(errs.InvalidArgument, "%q is not a regular file", "/"+e.Name).WithHint("`strake dataset ls` lists the files")
+	err := d.errorf(errs.InvalidArgument, "%q is not a regular file", "/"+e.Name).WithHint("`strake dataset ls NAME@TAG` lists the files")
 	return errs.NotAFile.Mark(err)
 }
 

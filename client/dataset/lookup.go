@@ -76,7 +76,7 @@ func (d *Dataset) Lookup(ctx context.Context, name string) (Entry, error) {
 			return d.nodeEntry(r, err)
 		}
 	}
-	return Entry{}, &errs.Error{Op: d.op(), Kind: errs.NotFound, Message: quote(name), Cause: ErrNoEntry, Hint: "`strake dataset ls` lists the files"}
+	return Entry{}, &errs.Error{Op: d.op(), Kind: errs.NotFound, Message: quote(name), Cause: ErrNoEntry, Hint: "`strake dataset ls NAME@TAG` lists the files"}
 }
 
 // Resolve is like Lookup, but follows symbolic links and "..". A link that leads out of

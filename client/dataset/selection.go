@@ -139,7 +139,7 @@ func (s *selector) addPattern(ctx context.Context, pattern string) error {
 			return err
 		}
 		if s.matches == 0 {
-			return s.errorf(errs.NotFound, "%s selects no file", quote(pattern)).WithHint("`strake dataset ls` lists the files%s", renamedHint(pattern))
+			return s.errorf(errs.NotFound, "%s selects no file", quote(pattern)).WithHint("`strake dataset ls NAME@TAG` lists the files%s", renamedHint(pattern))
 		}
 		if s.problemCount > 0 {
 			return s.errProblems()

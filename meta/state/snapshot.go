@@ -140,7 +140,7 @@ func (c RemoveSnapshot) apply(t *machine, r *Result) error {
 	}
 	r.Volume = f.Volume
 	if len(f.Holds) > 0 {
-		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release`")
+		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release VOLUME@TAG --by HOLDER`")
 	}
 	t.removeSnapshot(f, r)
 	return nil

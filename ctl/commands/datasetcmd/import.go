@@ -62,7 +62,7 @@ func (a *app) importCommand() *cobra.Command {
 	var tier cli.Tier
 	c := &cobra.Command{
 		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from files, directories, archives, S3 or standard input", Long: importHelp,
-		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
+		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar --index\n" +
 			"  strake dataset import coco@v1 s3://datasets/coco\n" +
 			"  strake dataset import corpus@v1 /data/corpus --index --decompress\n" +
 			"  strake dataset import web@v1 s3://datasets/web --parquet --columns text,url\n" +

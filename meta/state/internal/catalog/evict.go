@@ -71,7 +71,7 @@ func (t *Tables) Evictable(id layout.SnapshotID, epoch uint64, to Eviction) (f *
 		err = errs.New(errs.Corrupt, op, "the archive has the digest %x, but the tag has %x", to.Digest, f.DigestV2)
 	case f.Evicted.URL != "":
 	case len(f.Holds) > 0:
-		err = errs.New(errs.Busy, op, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release`")
+		err = errs.New(errs.Busy, op, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release VOLUME@TAG --by HOLDER`")
 	case t.Pinned.Owns(uint64(id)):
 		err = errs.New(errs.Busy, op, "it is open").WithHint("stop its readers and unmount it")
 	case t.Branches.Owns(uint64(id)):
