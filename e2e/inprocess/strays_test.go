@@ -76,6 +76,68 @@ func TestALostShardMakesWayForStrays(t *testing.T) {
 	})
 }
 
+// The only server that can take the shard has had the next generation, and remembers that it deleted it.
+func TestARebuildPassesOverGenerationsThatWereUsedAfterTheBackup(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s, restore := backedUp(t)
+		first, passed := s.Chunkds[0], s.AddChunkd()
+		s.retire(first, (*Chunkd).Kill)
+		last := s.AddChunkd()
+		s.emptied(passed)
+		last.Kill()
+		restore()
+		s.survivesWithout(first)
+	})
+}
+
+// The recovery seals the segment earlier than its writer did, so the shard that has moved does not match.
+func TestAStrayOfAnotherSealMakesWayForARebuild(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := &spread{Cell: start(t, Options{Chunkds: 3}), t: t, want: pattern(1, 64<<10)}
+		s.admin = s.Dial()
+		create(t, s.admin, "v", mib, 2, 1)
+		v := open(t, s.Dial(), "v", client.OpenOptions{Write: true})
+		for range 2 {
+			write(t, v, s.want, 0)
+			flush(t, v)
+		}
+		restore := backUp(t, s.Cell)
+		closed(t, v)
+		moved, _ := placed(s.Cell, finalized(t, s.Cell, "v")[0], 2)
+		s.AddChunkd()
+		s.retire(moved, (*Chunkd).Kill)
+		restore()
+		cell := s.Dial()
+		s.Eventually("the volume is recovered", func() error {
+			_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, LossAfter: 2, Commit: true})
+			return err
+		})
+		s.survivesWithout(moved)
+	})
+}
+
+// survivesWithout checks that a restored cell rebuilds the shards of a dead server on its fourth one.
+func (s *spread) survivesWithout(dead *Chunkd) {
+	id := uint64(dead.ID())
+	isOnDead := func(p *pb.Placement) bool { return p.Server == id }
+	late := s.Chunkds[3] // It joined after the backup, so it gets a new ID.
+	KillAll(dead, late)
+	late.Restart()
+	before := segments(s.t, s.Cell, "v")[0].Placements
+	device := before[slices.IndexFunc(before, isOnDead)].Device
+	s.Eventually("the dead server's device is given up", func() error { return s.Dial().ChangeDevice(s.t.Context(), device, client.RemoveAtRisk) })
+	s.Eventually("the shards are rebuilt", func() error {
+		for _, seg := range segments(s.t, s.Cell, "v") {
+			if seg.Sound != 0b111 || slices.ContainsFunc(seg.Placements, isOnDead) {
+				return fmt.Errorf("segment %d is at %v", seg.Id, seg.Placements)
+			}
+		}
+		return nil
+	})
+	s.Chunkds[slices.IndexFunc(s.Chunkds, func(c *Chunkd) bool { return c != dead })].Kill()
+	holds(s.t, open(s.t, s.Dial(), "v", client.OpenOptions{}), s.want, 0)
+}
+
 func TestOnlyAProvedStrayIsAdopted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, restore := backedUp(t)

@@ -1,6 +1,8 @@
 package repair
 
 import (
+	"slices"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
@@ -56,7 +58,13 @@ func (m Rebuild) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 		}
 		m.Incomplete()
 	}
-	if kind := errs.Kind(result.GetResult().GetKind()); kind != errs.OK {
+	kind := errs.Kind(result.GetResult().GetKind())
+	if kind == errs.Conflict {
+		if err := m.passOverGeneration(t); err != nil {
+			return result, err
+		}
+	}
+	if kind != errs.OK {
 		return result, errs.New(kind, "", "chunk server %d: %s", t.Server, result.GetResult().GetMessage())
 	}
 	return result, m.commit(t)
@@ -88,6 +96,22 @@ func (m Rebuild) placeIncomplete(t reconcile.Rebuild) error {
 		return nil
 	}
 	return m.Propose(state.ReplaceShard{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation, Device: t.Device, Incomplete: true})
+}
+
+// passOverGeneration lets the next attempt use a higher generation. A restored cell has forgotten the generations that were
+// used after its backup, and a device that holds or has deleted one of those refuses it for good. The shard stays marked lost.
+// The old placement is given up only if it cannot be read, and enough other shards can.
+func (m Rebuild) passOverGeneration(t reconcile.Rebuild) error {
+	view := m.View()
+	seg, ok := view.Segment(t.Segment)
+	if !ok || len(view.Cell().Restored) == 0 || m.oldShardHasReturned(t) {
+		return nil
+	}
+	sound := slices.DeleteFunc(slices.Clone(t.Sources), func(s reconcile.Source) bool { return s.Doubtful })
+	if len(sound) < int(seg.Geometry.K) {
+		return nil
+	}
+	return m.placeIncomplete(t)
 }
 
 // markBad marks as lost the source shards in which the rebuild found corruption.
