@@ -21,7 +21,9 @@ func TestAdviceToRevokeSparesAMachineOfTheSameName(t *testing.T) {
 			t.Errorf("want only the key %s to be revoked:\n%s", dead, advice)
 		}
 		c.says("0", "ca revoke admin/2", "2 keys have this name")
-		c.ok("0", "ca revoke --yes "+dead)
+		if out, notes, code := c.run("0", "ca revoke --yes "+dead); code != 0 || strings.Contains(out+notes, "check the spelling") {
+			t.Errorf("the revocation of a listed key exits with %d:\n%s%s", code, out, notes)
+		}
 		c.ok("new", "volume ls")
 	})
 }

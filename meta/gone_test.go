@@ -46,6 +46,21 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 	}
 }
 
+func TestAnOutageThatLeavesEnoughShardsIsNotCalledALoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, c, servers := chunks(t, 3)
+		w := write(c, "a", 1, 2)
+		w.keep()
+		w.finalized()
+		servers[0].silence()
+		servers[1].silence()
+		eventually(t, "it says that servers are lacking", func() bool {
+			r := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{})
+			return len(r.Waiting) == 2 && strings.Contains(r.Waiting[0], "there is no rebuild target")
+		})
+	})
+}
+
 func TestStatusTellsHowToBeRidOfAnEmptyDeviceThatFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, c, servers := chunks(t, 2)

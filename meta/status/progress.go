@@ -100,10 +100,12 @@ func (rp *Reporter) nextStep(view *state.View, id layout.DeviceID, left time.Dur
 	switch {
 	case view.Empty(id):
 		return "it holds no shard"
-	case rp.MayRemove(view, ids, false) != nil:
+	case rp.MayRemove(view, ids, true) != nil:
 		return "not all of its shards can be rebuilt: too many others are missing"
 	case rp.MayDrain(view, ids) != nil:
 		return fmt.Sprintf("it will be marked lost in %v, but there is no rebuild target for some of its shards: bring it back, or add servers or devices", left)
+	case rp.MayRemove(view, ids, false) != nil:
+		return fmt.Sprintf("it will be marked lost in %v, unless it returns", left)
 	}
 	if d, _ := view.Device(id); d.Wish == state.WishDrained {
 		return "its drain goes on from the other devices' shards"

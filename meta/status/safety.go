@@ -114,7 +114,7 @@ func (rp *Reporter) MayForget(view *state.View, srv *state.Server) error {
 // beforeDrain returns what must be done before devices can be drained, as the start of a hint.
 func (rp *Reporter) beforeDrain(view *state.View, ids []layout.DeviceID) string {
 	if err := rp.MayDrain(view, ids); err != nil {
-		return errs.HintOf(err) + "; "
+		return errs.HintOf(err) + "; then "
 	}
 	return ""
 }

@@ -137,3 +137,13 @@ func (a *app) revokeByID(ctx context.Context, id string) (keyID string, err erro
 	})
 	return keyID, err
 }
+
+// listsKey reports whether the cell is known to have a certificate with this key ID.
+func (a *app) listsKey(ctx context.Context, id string) (listed bool) {
+	err := a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
+		list, err := cell.Access(ctx)
+		listed = slices.ContainsFunc(list, func(one client.Access) bool { return one.ID == id })
+		return err
+	})
+	return listed && err == nil
+}

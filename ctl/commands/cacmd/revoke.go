@@ -101,7 +101,7 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 	if _, err := pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RevokeCertificates(ctx, &pb.RevokeCertificatesRequest{Subject: subject}); err != nil {
 		return err
 	}
-	if !known {
+	if !known && !a.listsKey(ctx, subject) {
 		a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
 	}
 	result, issued := map[string]any{"revoked": subject}, a.issuedWithTokensOf(ctx, subject)

@@ -72,6 +72,9 @@ func (f finalization) print(w io.Writer) {
 			fmt.Fprintln(w, "the periodic scrub adds block hashes to the existing data; to do that now:  strake scrub start")
 		}
 	}
+	if version.Level(f.FormatLevel) < version.Newest {
+		fmt.Fprintln(w, "the metadata leader runs an earlier release than this command; after upgrading the servers, finalize again")
+	}
 	for _, id := range f.Skipped {
 		fmt.Fprintf(w, "chunk server %d is down; it uses the new formats once it runs the new release\n", id)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"strake/client"
 	"strake/internal/layout"
+	"strake/internal/version"
 )
 
 func TestARebalanceWithNothingToMoveTellsNoRate(t *testing.T) {
@@ -14,6 +15,16 @@ func TestARebalanceWithNothingToMoveTellsNoRate(t *testing.T) {
 	rebalanceText(&text, &client.RebalanceInfo{Running: true, SpreadPermille: 3, GoalPermille: 50, BytesPerSecond: 1 << 20})
 	if out := text.String(); strings.Contains(out, "/s") || !strings.Contains(out, "the target is at most 5 %") {
 		t.Error(out)
+	}
+}
+
+func TestAnOldLeaderDoesNotPassForAFinalizedUpgrade(t *testing.T) {
+	for _, level := range []version.Level{version.Newest - 1, version.Newest} {
+		var text strings.Builder
+		finalization{PreviousLevel: uint32(level), FormatLevel: uint32(level)}.print(&text)
+		if strings.Contains(text.String(), "runs an earlier release") != (level < version.Newest) {
+			t.Errorf("at level %d, it says %q", level, &text)
+		}
 	}
 }
 
