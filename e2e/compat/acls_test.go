@@ -79,6 +79,9 @@ func TestAFileSystemOfTheReleaseGetsACLsAndQuotasWhileItIsInUse(t *testing.T) {
 		refusesQuota(namesOldMount)
 		run(t, "", c.current, "remount", oldMount.dir)
 		c.run(c.current, "fs quota set files --dir old --names 1M")
+		if _, err := runIn("", c.old, "remount", oldMount.dir); err == nil {
+			t.Fatal("the release has taken over a mount that the name server will refuse")
+		}
 		refusesACL("beside a mount whose kernel has no ACLs")
 		if shown := c.run(c.current, "fs show files"); strings.Count(shown, "without ACLs") != 1 {
 			t.Errorf("the nodes are shown as:\n%s", shown)

@@ -68,6 +68,8 @@ type Options struct {
 type Process struct {
 	// Connection is for the mount. It is nil in a trial.
 	Connection *fusemount.Connection
+	// Format returns the current format of a mounted file system. It is nil for other mounts, and must be set before Keep.
+	Format func(context.Context) (int, error)
 
 	options Options
 	params  startupParams

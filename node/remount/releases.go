@@ -32,14 +32,21 @@ func checkMountRelease(ctx context.Context) error {
 	return nil
 }
 
-// checkProgramRelease runs in the mount's process. hasACLs is as in fusemount.Connection.
-func checkProgramRelease(ctx context.Context, path, name string, hasACLs bool) error {
+// checkProgramRelease runs in the mount's process.
+func (p *Process) checkProgramRelease(ctx context.Context, path, name string) error {
 	const hint = "the mount goes on as before; unmount it, and mount it again with that program"
 	switch printed := versionOf(ctx, path); {
 	case version.IsTooOld(printed.Version):
 		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, printed.Version, version.OldestPeerRelease).WithHint(hint)
-	case hasACLs && printed.Formats.FileSystem < files.ACLFormat:
+	case p.Connection.HasACLs() && printed.Formats.FileSystem < files.ACLFormat:
 		return errs.New(errs.Version, "", "%s does not support ACLs, which the kernel expects of a mount that release 0.7.0 or later has made", name).WithHint(hint)
+	case p.Format != nil && printed.Formats.FileSystem < files.FormatVersion:
+		// The trial starts no session, so the name server has had no chance to refuse the program.
+		format, err := p.Format(ctx)
+		if err == nil && printed.Formats.FileSystem < format {
+			return errs.New(errs.Version, "", "%s does not support the file system's format %d", name, format).WithHint(hint)
+		}
+		return err
 	}
 	return nil
 }

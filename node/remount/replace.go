@@ -99,7 +99,7 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if err := p.try(ctx, program); err != nil {
 		return err
 	}
-	if err := checkProgramRelease(ctx, program.Path, program.Name, p.Connection.HasACLs()); err != nil {
+	if err := p.checkProgramRelease(ctx, program.Path, program.Name); err != nil {
 		return err
 	}
 	return p.replace(ctx, program, conn)

@@ -78,6 +78,12 @@ func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, not
 		if err != nil {
 			return err
 		}
+		if o.process != nil && !strings.Contains(name, "@") {
+			o.process.Format = func(ctx context.Context) (int, error) {
+				now, err := cell.FileSystem(ctx, volume)
+				return int(now.Format), err
+			}
+		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
 		options.Internal = filesys.InternalOptions{Connection: o.connection(), Subdir: o.root}
 		if !o.direct && !a.Tracing() { // --trace can record only this process's own client
