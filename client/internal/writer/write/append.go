@@ -50,6 +50,10 @@ func (c *Core) store(e *entry, sh *shard, i layout.ShardIndex) {
 		c.flight = remove(c.flight, e)
 		e.seg.flight--
 		c.freed = true
+		if e.keptIn != nil {
+			e.keptIn.kept--
+			e.keptIn = nil
+		}
 	}
 }
 

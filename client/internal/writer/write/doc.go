@@ -30,8 +30,8 @@
 // unflushed stripes are displaced: they are appended again (Move), in seq order and before any new stripe.
 // Each goes to an open segment whose last seq is lower, or else to a spare. Only the current copy counts. It
 // is always in a newer segment than the earlier copies, which is how readers and recovery identify it. An
-// abandoned segment is sealed at its flushed stripes, with retries until the metadata service accepts the
-// seal. After more than three failovers without progress the core pauses, longer each time.
+// abandoned segment is sealed at its flushed stripes once its acknowledged ones are complete elsewhere, with
+// retries until the metadata service accepts the seal. After more than three failovers without progress the core pauses, longer each time.
 //
 // The core does not judge latencies. The shell examines the outstanding requests (Scan), says which servers to avoid
 // (SetSuspects), and decides on a failover (Leave). A request that is rejected for overload is retried, and stays

@@ -10,6 +10,7 @@ import (
 type entry struct {
 	stripe    *Stripe     // the current copy
 	seg       *segment    // the current copy's segment; nil while displaced and queued in Core.moving
+	keptIn    *segment    // an abandoned segment with the only complete copy of an acknowledged stripe, or nil
 	parts     layout.Mask // participants of the current copy
 	stored    layout.Mask // participants that have stored it
 	durable   layout.Mask // participants on which the append itself was durable

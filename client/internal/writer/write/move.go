@@ -133,6 +133,10 @@ func (c *Core) displace() {
 			if server, since, ok := e.blockedOn(); ok {
 				e.blocker, e.blockedAt = server, since
 			}
+			if e.complete() && e.stripe.Header.Seq <= c.acked && !c.forMap {
+				e.keptIn = e.seg
+				e.keptIn.kept++
+			}
 			e.seg.live, e.seg.flight, e.seg = 0, 0, nil
 		}
 		if e.seg == nil {

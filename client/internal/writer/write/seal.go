@@ -28,8 +28,7 @@ func (c *Core) Sealing(id layout.SegmentID) bool {
 	return slices.ContainsFunc(c.closed, func(s *segment) bool { return s.pub.ID == id })
 }
 
-// sealAll requests a seal for each closed segment that has no unflushed stripes (I4 in doc.go). An
-// abandoned segment qualifies immediately, because its unflushed stripes are appended again elsewhere.
+// sealAll requests a seal for each closed segment that has no unflushed stripes (I4 in doc.go).
 func (c *Core) sealAll(now time.Duration) {
 	for _, s := range c.closed {
 		if c.sealable(s) && s.retry.passed(now) {
@@ -40,7 +39,12 @@ func (c *Core) sealAll(now time.Duration) {
 	}
 }
 
+// sealable makes an abandoned segment wait until its acknowledged stripes are complete elsewhere. Its seal drops them, and a
+// writer that is cut off before the move ends could then not resume. In a full cell, the move may need the room that the seal frees.
 func (c *Core) sealable(s *segment) bool {
+	if s.kept > 0 && !c.Starved() {
+		return false
+	}
 	return s.live == 0 && !s.sealing && (!c.unrecorded || s.recorded.Count == s.seal.Count)
 }
 

@@ -41,6 +41,7 @@ type segment struct {
 	stripes       int                // stripes placed here, including those that moved away
 	live          int                // unflushed stripes whose current copy is here
 	flight        int                // live stripes that some participant has not stored yet
+	kept          int                // stripes whose keptIn is this segment
 	shards        []shard
 
 	seal     stripe.Seal // flushed stripes
