@@ -118,6 +118,24 @@ func TestAnApplicationThatDiesLosesNoAcknowledgedWriteAndFreesItsLease(t *testin
 	next.expect(next.open(wire.Open{Name: "v", Write: true}), 0, []byte("new"))
 }
 
+// awaitBufferInUse waits until a request has taken the buffer. A concurrent request may start after
+// the requests that follow it.
+func (a *application) awaitBufferInUse() {
+	a.cell.Eventually("a request uses the buffer", func() error {
+		a.server.mu.Lock()
+		defer a.server.mu.Unlock()
+		for c := range a.server.sessions {
+			c.mu.Lock()
+			m := c.buffers[a.buffer.Number]
+			c.mu.Unlock()
+			if m != nil && m.users.Load() > 1 {
+				return nil
+			}
+		}
+		return errors.New("it is only registered")
+	})
+}
+
 func TestABlockedRequestEndsAtItsDeadlineOrWithItsApplication(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, 0).connect("")
@@ -131,6 +149,7 @@ func TestABlockedRequestEndsAtItsDeadlineOrWithItsApplication(t *testing.T) {
 	read := wire.Request{Length: uint32(len(body)), ID: 1, Op: wire.OpRead, Flags: wire.Concurrent, Handle: h.Handle, Buffer: a.buffer.Number}
 	_, err := a.socket.Write(append(read.Append(nil), body...))
 	a.must(err)
+	a.awaitBufferInUse()
 	a.must(a.call("stat", params{"handle": h.Handle}, nil)) // overtakes the read
 	a.must(a.do(wire.OpUnregister, h))                      // the read keeps the mapping
 	other, err := a.conn.NewBuffer(t.Context(), 4096)
