@@ -71,7 +71,7 @@ func (r *Replica) AddMember(ctx context.Context, addr string) error {
 		select {
 		case <-ctx.Done():
 			return errs.New(errs.Unavailable, "add member "+addr, "it is a member, but has not caught up yet").
-				WithHint("keep it running; it becomes a voter once it has caught up")
+				WithHint("keep it running, and it becomes a voter once it has caught up; if it does not, check that its peers name a running member")
 		case <-r.closed:
 			return errs.New(errs.Unavailable, "add member "+addr, "this server is stopping")
 		case <-time.After(memberPoll):

@@ -57,6 +57,15 @@ func wholeName(arg string) (string, error) {
 	return name, err
 }
 
+// baseName is wholeName for the base of an import into target. A bare word may be meant as a tag of that dataset.
+func baseName(arg, target string) (string, error) {
+	volume, _, _ := strings.Cut(target, "@")
+	if _, err := layout.ParseVolumeName(volume + "@" + arg); err == nil && arg != volume {
+		return "", cli.Usagef("--base takes NAME@TAG, such as %s@%s", volume, arg)
+	}
+	return wholeName(arg)
+}
+
 // nameAndPath takes the path from the name, or from the argument after it.
 func nameAndPath(args []string) (name, path string, err error) {
 	if len(args) < 1 || len(args) > 2 {

@@ -156,6 +156,7 @@ func TestCommands(t *testing.T) {
 		{"import partly@v2 src --exclude val", 0, "--exclude left out 1 path of the sources"},
 		{"import partly@v3 --base partly@v2 --remove train/ --prefix train src/train/cat", 0, "1 file added, 0 replaced, 2 removed"},
 		{"import partly@v4 src --remove train/", 1, "needs --base"},
+		{"import model@v4 --base v3", 2, "such as model@v3"},
 		{"import model@v4 --base model", 2, "such as model@v1"},
 		{"import model@v4 src --exclude [", 1, "malformed"},
 		{"import Qwen/Qwen2.5-7B@V1 src", 2, "a valid name is qwen-qwen2.5-7b@v1"},

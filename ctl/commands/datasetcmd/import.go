@@ -83,7 +83,7 @@ func (a *app) importCommand() *cobra.Command {
 				return err
 			}
 			if cmd.Flags().Changed("base") {
-				if o.Base, err = wholeName(o.Base); err != nil {
+				if o.Base, err = baseName(o.Base, name); err != nil {
 					return err
 				}
 			}
