@@ -83,7 +83,8 @@ func (a *app) importCommand() *cobra.Command {
 				return err
 			}
 			if cmd.Flags().Changed("base") {
-				if o.Base, err = baseName(o.Base, name); err != nil {
+				o.Base, err = baseName(o.Base, name)
+				if err != nil {
 					return err
 				}
 			}
