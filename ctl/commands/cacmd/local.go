@@ -121,9 +121,9 @@ func (a *app) renewCommand() *cobra.Command {
 		Long: `Renew the certificates in some directories; by default, all of this user's. Daemons and
 clients renew by themselves, so this is for certificates that they cannot write or do not use.
 
-Where the CA's key is available, it signs, and the certificates may have expired. The cell then
-learns of a new certificate at its first use, and lists the old one until then. Otherwise
-any metadata server signs; the cell needs no quorum. A revoked certificate is not renewed.`,
+Where the CA's key is available, it signs, and the certificates may have expired. Otherwise
+any metadata server signs; the cell needs no quorum. A revoked certificate is not renewed.
+The cell learns of a certificate that was signed locally only when it is first used.`,
 		Example: "  strake ca renew\n  strake ca renew ./ci --ca ./credentials/meta",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dirs, err := a.existing(args)
