@@ -121,6 +121,11 @@ func (a *readAhead) start(file File, at span) {
 func (a *readAhead) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	for _, c := range a.held.byChunk {
+		if !c.fetched() {
+			a.streams.notePending(c.span)
+		}
+	}
 	a.held.dropAbandoned()
 	if len(a.held.byChunk) == 0 {
 		a.sweeper = nil

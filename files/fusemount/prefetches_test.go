@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/call"
 	"strake/internal/membudget"
+	"strake/internal/readahead"
 )
 
 const kernelRequest = 256 << 10
@@ -20,6 +21,9 @@ const kernelRequest = 256 << 10
 type distant struct {
 	direct, prefetched atomic.Int64
 	throttled, crowded atomic.Bool
+	// A prefetch that begins at slowAt takes slowFor longer.
+	slowAt  int64
+	slowFor time.Duration
 }
 
 func (d *distant) fill(p []byte, offset int64) {
@@ -41,6 +45,9 @@ func (d *distant) Prefetch(ctx context.Context, p []byte, offset int64) error {
 	}
 	if d.crowded.Load() {
 		call.NoteCrowded(ctx)
+	}
+	if offset == d.slowAt {
+		time.Sleep(d.slowFor)
 	}
 	d.prefetched.Add(int64(len(p)))
 	d.fill(p, offset)
@@ -107,6 +114,18 @@ func TestALongStreamWidensItsWindowAndFetchesEachByteOnce(t *testing.T) {
 			t.Errorf("%d bytes took %v, and %d were fetched", size, took, fetched)
 		}
 		read(0, size/2) // This one leaves a wide window behind.
+	})
+}
+
+func TestAStreamKeepsItsWindowWhileItWaitsForAPrefetch(t *testing.T) {
+	const size = 1 << 30
+	withDistantFile(t, size, func(t *testing.T, source *distant, read func(from, to int64)) {
+		source.slowAt, source.slowFor = size/2, 3*readahead.Idle
+		began := time.Now()
+		read(0, size)
+		if took, fetched := time.Since(began), source.direct.Load()+source.prefetched.Load(); took < source.slowFor || fetched != size {
+			t.Errorf("%d MiB took %v, and %d MiB were fetched", size>>20, took, fetched>>20)
+		}
 	})
 }
 

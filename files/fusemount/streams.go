@@ -49,6 +49,8 @@ type span struct {
 	wide  bool
 }
 
+func (s span) blocks() layout.Range { return blocksAt(s.index*chunkBytes, s.count*chunkBytes) }
+
 // read records a read, and yields the spans to prefetch.
 func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
 	return func(yield func(span) bool) {
@@ -101,7 +103,14 @@ func (s *streams) notePressure(throttled, crowded bool) {
 // awaits reports whether a forward stream that is still active has yet to read a span.
 func (s *streams) awaits(at span) bool {
 	d := s.files[at.file]
-	return d != nil && d.forward.Awaits(blocksAt(at.index*chunkBytes, at.count*chunkBytes), time.Since(s.began))
+	return d != nil && d.forward.Awaits(at.blocks(), time.Since(s.began))
+}
+
+// notePending keeps a forward stream active while a span that it may be waiting for has not arrived.
+func (s *streams) notePending(at span) {
+	if d := s.files[at.file]; d != nil {
+		d.forward.NotePending(at.blocks(), time.Since(s.began))
+	}
 }
 
 func blocksAt(offset, bytes int64) layout.Range {

@@ -59,15 +59,15 @@ type Detector struct {
 
 // stream is a position where sequential reads may continue.
 type stream struct {
-	first  layout.BlockNumber // where it began
-	next   layout.BlockNumber // the end of what was read
-	issued layout.BlockNumber // the end of what was returned for fetching
-	window layout.BlockCount  // the size of the ordinary window
-	wide   growth
-	reads  int
-	born   uint64        // tick of the first read
-	used   uint64        // tick of the last read
-	readAt time.Duration // time of the last read
+	first    layout.BlockNumber // where it began
+	next     layout.BlockNumber // the end of what was read
+	issued   layout.BlockNumber // the end of what was returned for fetching
+	window   layout.BlockCount  // the size of the ordinary window
+	wide     growth
+	reads    int
+	born     uint64        // tick of the first read
+	used     uint64        // tick of the last read
+	activeAt time.Duration // time of the last read, or of the last pending fetch
 }
 
 // Request is a read that is about to start.
@@ -138,13 +138,13 @@ func (d *Detector) extend(r Request) *stream {
 	d.tick++
 	s := d.find(r.Range)
 	if s == nil {
-		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), issued: r.End(), reads: 1, born: d.tick, used: d.tick, readAt: r.Now}
+		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), issued: r.End(), reads: 1, born: d.tick, used: d.tick, activeAt: r.Now}
 		return nil
 	}
-	if r.Now-s.readAt >= Idle { // The caller has dropped what it had fetched.
+	if r.Now-s.activeAt >= Idle { // The caller has dropped what it had fetched.
 		s.first, s.issued, s.wide = s.next, s.next, growth{}
 	}
-	s.used, s.readAt = d.tick, r.Now
+	s.used, s.activeAt = d.tick, r.Now
 	if r.End() <= s.next {
 		return nil
 	}
@@ -207,11 +207,26 @@ func (s *stream) nextWideRange(room layout.BlockCount, limit layout.BlockNumber)
 // Awaits reports whether an active stream has yet to read a range that was fetched for it.
 func (d *Detector) Awaits(r layout.Range, now time.Duration) bool {
 	for i := range d.list {
-		if s := &d.list[i]; now-s.readAt < Idle && r.Start < s.issued && s.next < r.End()+layout.BlockNumber(Most) {
+		if d.list[i].awaits(r, now) {
 			return true
 		}
 	}
 	return false
+}
+
+// NotePending records that a range that was fetched for a stream has not arrived yet. Its reader may be waiting
+// for it, which is not a pause. Otherwise a reader would drop its window and fetch it again just when the
+// servers are overloaded. The caller repeats this at intervals shorter than Idle.
+func (d *Detector) NotePending(r layout.Range, now time.Duration) {
+	for i := range d.list {
+		if s := &d.list[i]; s.awaits(r, now) {
+			s.activeAt = now
+		}
+	}
+}
+
+func (s *stream) awaits(r layout.Range, now time.Duration) bool {
+	return now-s.activeAt < Idle && r.Start < s.issued && s.next < r.End()+layout.BlockNumber(Most)
 }
 
 // nextRange returns the next range of the ordinary window, once the reader has consumed half of it. The
@@ -274,7 +289,7 @@ func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 // oldest returns the least recently read stream. It avoids streams with a lot of prefetched data, so
 // that a few random reads do not waste a wide window.
 func (d *Detector) oldest(now time.Duration) *stream {
-	spared := func(s *stream) bool { return s.issued > s.next+layout.BlockNumber(Most) && now-s.readAt < Idle }
+	spared := func(s *stream) bool { return s.issued > s.next+layout.BlockNumber(Most) && now-s.activeAt < Idle }
 	oldest := &d.list[0]
 	for i := range d.list {
 		s := &d.list[i]

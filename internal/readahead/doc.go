@@ -44,4 +44,5 @@
 //	I5  No window reaches past the place where another stream began, before its reader does.
 //	I6  A wide window does not grow while its stream is throttled or scattered.
 //	I7  In a crowd, an ordinary window is no larger than a wide one may become.
+//	I8  A pause of [Idle] ends a window, but waiting for the window's own data is no pause.
 package readahead

@@ -141,7 +141,10 @@ func (a *readAhead) dropUnwanted(now time.Duration) (remaining bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := len(a.chunks) - 1; i >= 0; i-- {
-		if c := a.chunks[i]; c.fetched() && !a.detector.Awaits(c.r, now) {
+		switch c := a.chunks[i]; {
+		case !c.fetched():
+			a.detector.NotePending(c.r, now)
+		case !a.detector.Awaits(c.r, now):
 			a.remove(i)
 		}
 	}
