@@ -44,19 +44,6 @@ func TestReadersOnFullLinksFetchEachByteOnce(t *testing.T) {
 	}
 }
 
-// The links are so slow that a read waits longer for its prefetch than a stream may pause.
-func TestAReaderKeepsItsWindowWhileItWaitsForIt(t *testing.T) {
-	const size = 128 * mib
-	onRig(t, "6 servers", slowLinks(6, 0), size, func(t *testing.T, r *rig) {
-		r.setLinks(5 * hardware.Mbit)
-		v := r.open("v")
-		r.must(reading(v, plain, 0, size)())
-		if fetched := v.Stats().AheadBytes; fetched > size {
-			t.Errorf("%d MiB were fetched ahead of a reader of %d MiB", fetched/mib, size/mib)
-		}
-	})
-}
-
 // busiest runs a job, and returns the server that has sent the most meanwhile.
 func (r *rig) busiest(job func() error) (server int) {
 	before := make([]int64, len(r.Hosts))

@@ -8,6 +8,7 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/internal/layout"
+	"strake/internal/readahead"
 	"strake/internal/task"
 )
 
@@ -43,5 +44,38 @@ func TestAReadInAHurryDoesNotWaitForWhatIsFetchedInAnotherClass(t *testing.T) {
 		if takes := len(r.kept) == 1; takes != c.takes || len(r.kept)+len(r.rest) != 1 {
 			t.Errorf("a read %s: %d parts of the chunk, %d of the shards", c.name, len(r.kept), len(r.rest))
 		}
+	}
+}
+
+func TestAWindowIsKeptUntilItHasArrivedAndItsReaderHasPaused(t *testing.T) {
+	a := &readAhead{}
+	var window readahead.Fetch
+	for at := layout.BlockNumber(0); window.Count == 0; at += layout.BlockNumber(readahead.Chunk) {
+		read := readahead.Request{Range: layout.Range{Start: at, Count: readahead.Chunk}}
+		window = a.detector.Read(read, readahead.StartOf(layout.ClassCheckpoint), 4, 1<<20)
+	}
+	for window.Count > 0 {
+		r := window.TakeChunk()
+		a.chunks = append(a.chunks, &aheadChunk{r: r, buf: (&buffer.Pool{}).Get(int(r.Count.Bytes())), done: make(chan struct{})})
+	}
+	late, all := a.chunks[0], len(a.chunks)
+	for _, c := range a.chunks[1:] {
+		close(c.done)
+	}
+	var now time.Duration
+	wait := func(d time.Duration) {
+		for end := now + d; now < end; now += aheadIdle {
+			a.dropUnwanted(now)
+		}
+	}
+
+	wait(3 * readahead.Idle)
+	if len(a.chunks) != all {
+		t.Errorf("while the first chunk is on its way, %d of %d chunks are left", len(a.chunks), all)
+	}
+	close(late.done)
+	wait(2 * readahead.Idle)
+	if len(a.chunks) != 0 {
+		t.Errorf("after a pause, %d chunks are left", len(a.chunks))
 	}
 }
