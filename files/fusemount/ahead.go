@@ -117,12 +117,12 @@ func (a *readAhead) start(file File, at span) {
 	})
 }
 
-// sweep frees the memory of streams that have ended.
+// sweep frees the memory of streams that have ended. One that still waits for a prefetch has not.
 func (a *readAhead) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.held.byChunk {
-		if !c.fetched() {
+		if !isClosed(c.done) {
 			a.streams.notePending(c.span)
 		}
 	}

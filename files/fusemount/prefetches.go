@@ -43,16 +43,6 @@ type prefetch struct {
 	users  int // the fetch, and reads that have not been answered; guarded by readAhead.mu
 }
 
-// fetched reports whether the prefetch has ended.
-func (c *prefetch) fetched() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
-}
-
 // prefetches holds a mount's prefetched data within its memory. readAhead.mu guards it.
 type prefetches struct {
 	byChunk map[chunkKey]*prefetch
