@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	report    = flag.Bool("report", false, "run TestReport, which takes minutes and, with crowds, about 15 GB of memory")
+	report    = flag.Bool("report", false, "run TestReport, which takes minutes and, with crowds, more than 20 GB of memory")
 	streamMiB = flag.Int64("report.mib", 8192, "the size of a stream on fast hardware; on slow links it is a quarter")
 	groups    = flag.String("report.cases", "stream,same,own,special,mount", "the groups of cases to run; same and own are the crowds")
 )
