@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/meta/server"
 )
 
 // Each shard in turn fails right after a flush, of which no later header tells.
@@ -13,17 +14,18 @@ func TestANewReaderSeesTheLastFlushWhileAServerDoesNotAnswer(t *testing.T) {
 	faults := map[string]func(*Chunkd){"killed": (*Chunkd).Kill, "paused": (*Chunkd).Pause}
 	for name, fault := range faults {
 		for _, writerDies := range []bool{false, true} {
-			for server := range 3 {
-				t.Run(fmt.Sprintf("server %d %s, writer dies %v", server, name, writerDies), func(t *testing.T) {
-					bubble(t, func(t *testing.T) { readAfterFault(t, server, fault, writerDies) })
+			for faulty := range 3 {
+				t.Run(fmt.Sprintf("server %d %s, writer dies %v", faulty, name, writerDies), func(t *testing.T) {
+					bubble(t, func(t *testing.T) { readAfterFault(t, faulty, fault, writerDies) })
 				})
 			}
 		}
 	}
 }
 
-func readAfterFault(t *testing.T, server int, fault func(*Chunkd), writerDies bool) {
-	c := start(t, Options{Chunkds: 3})
+func readAfterFault(t *testing.T, faulty int, fault func(*Chunkd), writerDies bool) {
+	// The reader's wait for a recovery is sized for the product's timeouts. Race builds stretch those of a test cell.
+	c := start(t, Options{Chunkds: 3, Timing: server.Timing{SessionTTL: 6 * time.Second}})
 	cell, w := volume(t, c, mib, 2, 1)
 	write(t, w, pattern(1, 16*block), 0)
 	flush(t, w)
@@ -33,8 +35,8 @@ func readAfterFault(t *testing.T, server int, fault func(*Chunkd), writerDies bo
 	write(t, w, want, 0)
 	flush(t, w)
 
-	fault(c.Chunkds[server])
-	defer c.Chunkds[server].Resume()
+	fault(c.Chunkds[faulty])
+	defer c.Chunkds[faulty].Resume()
 	defer cell.Abandon()
 	bound := time.Second // in fake time
 	if writerDies {
